@@ -18,6 +18,8 @@ export default defineConfig({
     locale: "en-US",
     timezoneId: "UTC",
     contextOptions: { reducedMotion: "reduce" },
+    // A worker would cache the whole application for every test, and hide requests from `page.route`.
+    serviceWorkers: "block",
     screenshot: "only-on-failure",
     // Software compositing costs much less CPU than an emulated GPU.
     launchOptions: { executablePath: HEADLESS_SHELL, args: ["--disable-gpu", "--disable-software-rasterizer"] },

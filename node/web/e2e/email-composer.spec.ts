@@ -44,8 +44,7 @@ function addImage(editor: Locator, by: "paste" | "drop") {
   }, by);
 }
 
-const outbox = (page: Page) =>
-  page.evaluate(() => Object.keys(localStorage).filter((key) => key.includes("outgoing-email")));
+const outbox = (page: Page) => page.evaluate(() => Object.keys(localStorage).filter((key) => key.includes(":outbox:")));
 
 /** Waits until the browser has nothing left to send, and checks that exactly these replies were stored and sent. */
 async function expectReplies(page: Page, workspace: Workspace, agent: Staff, id: string, texts: string[]) {

@@ -50,8 +50,8 @@ test("unsent messages survive a reload, and a rejected one can be retried", asyn
   await ken.goOnline();
   await sue.update(chat.id, { assignee: await ken.id() });
   network.state = "up";
-  await ui.bell.click();
-  await expect(ui.notifications).toContainText(/Message not sent.*«late-3»/);
+  await ui.button("Outbox: 0 waiting, 1 failed").click();
+  await expect(page.getByRole("dialog", { name: "Outbox" })).toContainText(/«late-3».*Not sent.*reassigned/);
   await page.keyboard.press("Escape");
   await sue.update(chat.id, { assignee: await mia.id() });
   await page.reload();

@@ -4,7 +4,7 @@ import { agentControls } from "./support/agent";
 import { conversationPane } from "./support/conversation";
 import { test, useTestPushService } from "./support/push";
 
-test.use({ launchOptions: { executablePath: CHROMIUM }, permissions: ["notifications"] });
+test.use({ launchOptions: { executablePath: CHROMIUM }, permissions: ["notifications"], serviceWorkers: "allow" });
 
 const PREFERENCES = "/v1/me/notification-preferences";
 

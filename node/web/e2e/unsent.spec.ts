@@ -4,7 +4,7 @@ import { press, userMenu } from "./support/auth";
 import { conversationPane } from "./support/conversation";
 import { unreliableNetwork } from "./support/network";
 
-const retryButton = (page: Page) => conversationPane(page).log.getByRole("button", { name: /Retry|Try again/ });
+const outbox = (page: Page) => page.evaluate(() => Object.keys(localStorage).filter((key) => key.includes(":outbox:")));
 
 /** Returns a function that opens a tab with the page's current `sessionStorage`, like duplicating or reopening it. */
 async function copyTab(page: Page) {
@@ -34,11 +34,10 @@ test("a message is sent once from duplicated, closed and reopened tabs", async (
 
   const openCopy = await copyTab(page);
   const duplicate = await openCopy();
-  await expect(duplicate.log).toContainText("Yes");
-  await expect(retryButton(duplicate.page)).toHaveCount(0);
+  await expect(duplicate.log.getByText("Yes", { exact: true })).toHaveCount(2);
+  expect(await chat.messages()).toEqual(["Hi", "Yes"]);
   await page.close();
-  await expect(retryButton(duplicate.page)).toHaveCount(1);
-  await retryButton(duplicate.page).click();
+  await expect.poll(() => outbox(duplicate.page)).toEqual([]);
   await expect.poll(chat.messages).toEqual(["Hi", "Yes", "Yes"]);
 
   await (await openCopy()).send("Bye");
@@ -87,27 +86,32 @@ test("an unsent message outlasts the session, for its author only", async ({ wor
   await signIn();
   await network.cut();
   await ui.send("Third claim", "Note");
-  await workspace.admin.delete(`/agents/${await mia.id()}/sessions`);
+  await userMenu(page).click();
+  await page.getByRole("menuitem", { name: "Sign out" }).click();
+  await press(page.getByRole("alertdialog", { name: "Discard unsent messages?" }), "Cancel");
+  const author = await mia.id();
+  await workspace.admin.delete(`/agents/${author}/sessions`);
   network.state = "up";
   await expect(page).toHaveURL(/sign-in/);
 
   await open(sue, chat.path, { page, account: true });
   await expect(ui.log).toContainText("Hi");
+  await ui.send("Checked", "Note");
+  // Mia's token ended with her sessions.
+  const notes = async () =>
+    (await sue.entries(chat.id)).flatMap(({ content }) =>
+      content.kind === "note" ? [[content.agent, content.body.text]] : [],
+    );
+  const sues = [await sue.id(), "Checked"];
+  await expect.poll(notes).toEqual([sues]);
   await expect(ui.log).not.toContainText("Third claim");
 
   await signIn();
-  await expect(ui.log).toContainText(/Third claim.*Not sent/);
-  await userMenu(page).click();
-  await page.getByRole("menuitem", { name: "Sign out" }).click();
-  await press(page.getByRole("alertdialog", { name: "Discard unsent messages?" }), "Cancel");
-  await retryButton(page).click();
-  // Mia's token ended with her sessions.
-  const notes = async () => (await sue.entries(chat.id)).filter(({ content }) => content.kind === "note");
-  await expect.poll(notes).toHaveLength(1);
+  await expect.poll(notes).toEqual([sues, [author, "Third claim"]]);
   expect(await chat.messages()).toEqual(["Hi"]);
 });
 
-test("a staged file is posted once from two tabs", async ({ workspace, mia, open }) => {
+test("another tab finishes a reply with a file, and posts the file once", async ({ workspace, mia, open }) => {
   const chat = await workspace.chat("Ann Lee", "Hi");
   await mia.accept(chat.id);
   const first = conversationPane(await open(mia, chat.path));
@@ -116,12 +120,59 @@ test("a staged file is posted once from two tabs", async ({ workspace, mia, open
   const second = await (await copyTab(first.page))();
   // The server posts the file, but the first tab never learns that.
   await first.page.route("**/v1/files/*", async (route) => void (await route.fetch()));
-  await first.button("Send").click();
+  await first.send("Your label");
   await expect(second.log).toContainText("label.txt");
-  await second.button("Send").click();
-  await expect(second.pane).toContainText("Uploading");
+  expect(await chat.messages()).toEqual(["Hi"]);
   await first.page.close();
-  await expect(second.pane).not.toContainText("Uploading");
+  await expect.poll(chat.messages).toEqual(["Hi", "Your label"]);
   await expect(second.button("Send")).toBeDisabled();
   expect((await mia.entries(chat.id)).filter(({ content }) => content.kind === "file")).toHaveLength(1);
+});
+
+test("Send and resolve outlasts a tab that closes during the delay", async ({ workspace, mia, open }) => {
+  const email = await workspace.email({ subject: "Broken teapot", text: "The lid arrived cracked." });
+  const ui = conversationPane(await open(mia, email.path));
+  await ui.editor().fill("A new lid ships today.");
+  await ui.button("More ways to send").click();
+  await ui.page.getByRole("menuitem", { name: "Send and resolve", exact: true }).click();
+  await expect(ui.pane).toContainText("After your message is sent");
+  await ui.page.close();
+  expect((await mia.conversation(email.id)).status).toBe("open");
+  const page = await open(mia, "/inbox/mine", { page: await ui.page.context().newPage() });
+  await expect(page.getByText(`Resolved #${email.number}`)).toBeVisible();
+  expect((await mia.conversation(email.id)).status).toBe("resolved");
+  expect(await mia.messages(email.id)).toEqual(["The lid arrived cracked.", "A new lid ships today."]);
+});
+
+test("a message from version 1.0, or from yesterday, waits for a retry", async ({ workspace, mia, open, newPage }) => {
+  const chat = await workspace.chat("Ann Lee", "Hi");
+  await mia.accept(chat.id);
+  const page = await newPage();
+  const network = await unreliableNetwork(page);
+  const ui = conversationPane(await open(mia, chat.path, { page }));
+  await expect(ui.log).toContainText("Hi");
+  await network.cut();
+  await expect(page.getByText("Reconnecting…")).toBeVisible();
+  await ui.send("Good evening");
+  await expect.poll(() => outbox(page)).toHaveLength(1);
+  await page.evaluate(
+    ([key = ""]) => {
+      const item = JSON.parse(localStorage[key]);
+      const at_ms = item.queuedAt - 13 * 3_600_000;
+      localStorage[key] = JSON.stringify({ ...item, queuedAt: at_ms });
+      const old = { ...item.command, body: { text: "Hello" }, state: "sending", at_ms: at_ms - 1, afterSeq: 0 };
+      localStorage[key.replace(":outbox:", ":unsent:")] = JSON.stringify(old);
+    },
+    await outbox(page),
+  );
+  await page.reload();
+  network.state = "up";
+  await expect(ui.log).toContainText(/Hello.*Sending was interrupted.*Good evening.*more than 12 hours/);
+  expect(await chat.messages()).toEqual(["Hi"]);
+  for (const _ of ["Hello", "Good evening"])
+    await ui.log
+      .getByRole("button", { name: /Retry|Try again/ })
+      .first()
+      .click();
+  await expect.poll(chat.messages).toEqual(["Hi", "Hello", "Good evening"]);
 });

@@ -104,7 +104,7 @@ export function addLicense(name: string, fileName = "licenses.txt"): Plugin {
   };
 }
 
-/** Lists the scripts and style sheets in a file that the page names, for `shell/prefetch.ts`. */
+/** Lists the scripts, style sheets and main font in a file that the page names, for `offline/application.ts`. */
 export function listChunks(): Plugin {
   return {
     name: "list-chunks",
@@ -113,7 +113,7 @@ export function listChunks(): Plugin {
       // Vite first removes the scripts that only import a style sheet, and emits the page.
       order: "post",
       handler(_options, bundle) {
-        const names = Object.keys(bundle).filter((name) => /\.(js|css)$/.test(name));
+        const names = Object.keys(bundle).filter((name) => /\.(js|css)$|inter-latin-wght/.test(name));
         const source = names.map((name) => `/${name}`).join(" ");
         const list = this.getFileName(this.emitFile({ type: "asset", name: "chunks.txt", source }));
         const page = bundle["index.html"];

@@ -31,11 +31,3 @@ export async function claimInstance(instance: number, isNew = false): Promise<((
       .catch(() => resolve(undefined));
   });
 }
-
-/** Returns the instances that open pages have claimed, or `undefined` if the browser cannot tell. */
-export async function activeInstances(): Promise<Set<number> | undefined> {
-  const locks = await globalThis.navigator?.locks?.query().catch(() => undefined);
-  const instanceOf = ({ name }: LockInfo) =>
-    name?.startsWith(LOCK_PREFIX) ? Number(name.slice(LOCK_PREFIX.length)) : [];
-  return locks && new Set(locks.held?.flatMap(instanceOf));
-}

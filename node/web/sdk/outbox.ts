@@ -29,6 +29,8 @@ interface OutboxState {
 export class Outbox {
   /** Emits each command's result, including those of commands from before a reload. */
   readonly settled = new Emitter<[PendingCommand, Ack | ApiError]>();
+  /** Emits a command when it gets its number, before it is first transmitted. */
+  readonly numbered = new Emitter<[PendingCommand]>();
   readonly #stored: Stored<OutboxState>;
   readonly #send: (frame: ClientFrame) => void;
   #state: OutboxState = { instance: randomId(), nextNumber: 1, pending: [] };
@@ -132,7 +134,10 @@ export class Outbox {
       busy.add(lane);
     }
     this.#save(); // Before sending, so that a reload cannot give a used number to another command.
-    for (const pending of ready) this.#transmit(pending);
+    for (const pending of ready) {
+      this.numbered.emit(pending);
+      this.#transmit(pending);
+    }
   }
 
   #transmit({ command, number }: PendingCommand): void {

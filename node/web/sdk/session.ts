@@ -31,6 +31,8 @@ export class StaffSession implements TokenSource {
   readonly #nodes: NodePool;
   #renewal: Promise<void> | undefined;
   #renewedAt = 0;
+  /** The tenant and agent of the only user whom this session can have. */
+  #owner: string | undefined;
   /** When `user` was requested, or 0 if it must be loaded again. */
   #loadedAt = 0;
 
@@ -44,6 +46,24 @@ export class StaffSession implements TokenSource {
   renew(): Promise<void> {
     this.#loadedAt = 0;
     return this.#refresh();
+  }
+
+  /**
+   * Continues with a user and token that an earlier page stored, while the home node cannot confirm them. Returns `false`
+   * if it has named someone else. `renewedAt` is when the token was issued, in Unix milliseconds.
+   */
+  resume(user: User, token = this.token, renewedAt = 0): boolean {
+    if (this.user || !this.#admits(user)) return false;
+    this.user = user;
+    this.token = token;
+    this.#renewedAt = renewedAt;
+    this.renewed.emit(user);
+    return true;
+  }
+
+  #admits({ tenant, agent }: User): boolean {
+    this.#owner ??= `${tenant}:${agent}`;
+    return this.#owner === `${tenant}:${agent}`;
   }
 
   #refresh(): Promise<void> {
@@ -108,7 +128,8 @@ export class StaffSession implements TokenSource {
     this.#loadedAt = Date.now();
     const response = await (this.isEmbedded ? this.#withToken("/v1/session") : this.#withCookie("/v1/session"));
     const user: User = await response.json();
-    if (this.user && (this.user.tenant !== user.tenant || this.user.agent !== user.agent)) {
+    if (!this.user) this.#owner = undefined;
+    if (!this.#admits(user)) {
       throw new ApiError({ code: "user_changed", status: 401, detail: "someone else has signed in in another tab" });
     }
     if (!this.isEmbedded) await this.#issueToken(user);

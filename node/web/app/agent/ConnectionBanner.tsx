@@ -1,8 +1,8 @@
 import { WifiOff } from "lucide-react";
 import { useEffect, useState } from "react";
-import { errorMessage, fallbackSignInUrl, getConnection, useConnectionState } from "@/data";
+import { errorMessage, fallbackSignInUrl, getConnection, useConnectionState, useOfflineStart } from "@/data";
 import { t } from "@/i18n";
-import { Button, LinkButton, reloadWhenReachable, Spinner, useNow } from "@/ui";
+import { Button, formatDateTime, LinkButton, reloadWhenReachable, Spinner, useNow } from "@/ui";
 import styles from "./ConnectionBanner.module.css";
 
 const STALL_MS = 3000;
@@ -34,7 +34,10 @@ function useStalled(): boolean {
   return isStalled;
 }
 
-/** Reports a lost or stalled connection without moving the page. A failover that is too quick to notice shows nothing. */
+/**
+ * Reports a lost or stalled connection. A failover that is too quick to notice shows nothing, and only a long outage moves
+ * the page.
+ */
 export function ConnectionBanner() {
   const { status, error } = useConnectionState();
   const isDown = useStalled() || status !== "connected";
@@ -42,8 +45,19 @@ export function ConnectionBanner() {
   const isLong = useLasting(isDown, 6000);
   useNow(30_000);
   const fallback = fallbackSignInUrl();
+  const offline = useOfflineStart();
+  const switchTo = (href: string) => (
+    <LinkButton size="sm" href={href} target="_blank">
+      {t("agent.connection.switch")}
+    </LinkButton>
+  );
   return (
-    <div role="status" className={styles.region} data-connection={status}>
+    <div
+      role="status"
+      className={styles.region}
+      data-connection={status}
+      data-lasting={isLong || Boolean(offline) || undefined}
+    >
       {isNoticeable && error ? (
         <div className={styles.banner}>
           <WifiOff />
@@ -51,6 +65,16 @@ export function ConnectionBanner() {
           <Button size="sm" onPress={reloadWhenReachable}>
             {t("agent.connection.reload")}
           </Button>
+        </div>
+      ) : offline ? (
+        <div className={styles.banner}>
+          <WifiOff />
+          <span>
+            <strong>{t(offline.fallback ? "agent.connection.serverDown" : "agent.connection.offline")}</strong>{" "}
+            {offline.copiedAt && t("agent.connection.copy", { time: formatDateTime(offline.copiedAt) })}{" "}
+            <span className={styles.hint}>{t("agent.connection.queued")}</span>
+          </span>
+          {offline.fallback && switchTo(offline.fallback + location.pathname + location.search)}
         </div>
       ) : isNoticeable ? (
         <div className={styles.banner}>
@@ -68,9 +92,7 @@ export function ConnectionBanner() {
           <div className={styles.banner}>
             <WifiOff />
             {t("agent.connection.homeDown")}
-            <LinkButton size="sm" href={fallback} target="_blank">
-              {t("agent.connection.switch")}
-            </LinkButton>
+            {switchTo(fallback)}
           </div>
         )
       )}

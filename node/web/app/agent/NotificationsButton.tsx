@@ -15,13 +15,9 @@ import {
 } from "lucide-react";
 import { useState } from "react";
 import { Button as Pressable } from "react-aria-components";
-import { useShallow } from "zustand/react/shallow";
-import { discardMessage, errorMessage, type UnsentMessage, useUnsent } from "@/data";
-import { parseBody } from "@/data/body";
 import { t } from "@/i18n";
 import {
   Button,
-  CopyButton,
   DialogTrigger,
   EmptyState,
   ErrorState,
@@ -54,9 +50,8 @@ const isProblem = (kind: string) => /undelivered|missed|failed|stopped|breach|al
 
 /** The bell with the number of unread notifications, their list, and the alert settings. */
 export function NotificationsButton() {
-  const failed = useUnsent(useShallow((messages) => messages.filter(({ state }) => state === "failed")));
   const unreadNotices = useNotices((notices) => notices.filter(({ isRead }) => !isRead).length);
-  const count = useUnread((unread) => unread.length) + unreadNotices + failed.length;
+  const count = useUnread((unread) => unread.length) + unreadNotices;
   const [isOpen, setOpen] = useState(false);
   return (
     <DialogTrigger isOpen={isOpen} onOpenChange={setOpen}>
@@ -69,14 +64,14 @@ export function NotificationsButton() {
         )}
       </span>
       <Popover label={t("agent.notice.title")} placement="bottom end" className={styles.popover}>
-        <List failed={failed} close={() => setOpen(false)} />
+        <List close={() => setOpen(false)} />
         <AlertSettings />
       </Popover>
     </DialogTrigger>
   );
 }
 
-function List({ failed, close }: { failed: UnsentMessage[]; close: () => void }) {
+function List({ close }: { close: () => void }) {
   const { data: kept = [], error, isLoading, refetch } = useQuery(notificationsQuery);
   const [notices, unread] = [useNotices(), useUnread()];
   const [navigate, openConversation] = [useNavigate(), useOpenConversation()];
@@ -124,11 +119,8 @@ function List({ failed, close }: { failed: UnsentMessage[]; close: () => void })
           onPress={() => go("/account/notifications")}
         />
       </div>
-      {rows.length + failed.length > 0 && (
+      {rows.length > 0 && (
         <ul className={styles.list}>
-          {failed.map((message) => (
-            <FailedMessage key={message.id} message={message} onOpen={open} />
-          ))}
           {rows.map((row) => (
             <Row key={row.id} {...row} />
           ))}
@@ -139,7 +131,7 @@ function List({ failed, close }: { failed: UnsentMessage[]; close: () => void })
       ) : isLoading ? (
         <SkeletonRows count={2} />
       ) : (
-        rows.length + failed.length === 0 && (
+        rows.length === 0 && (
           <EmptyState
             compact
             icon={Bell}
@@ -179,31 +171,6 @@ function Row({ kind, at_ms, title, context, detail, isRead, onPress }: RowProps)
         </span>
         <RelativeTime compact at={at_ms} />
       </Pressable>
-    </li>
-  );
-}
-
-/** A rejected message. It is also listed here because the user may have left the conversation or lost access to it. */
-function FailedMessage({ message, onOpen }: { message: UnsentMessage; onOpen: (conversation: string) => void }) {
-  const text = parseBody(message.body).text;
-  return (
-    <li className={styles.row} data-unread>
-      <span className={styles.icon} data-problem>
-        <CircleAlert />
-      </span>
-      <span className={styles.text}>
-        <span className={styles.title}>{t("agent.notice.notSent", { reason: errorMessage(message.error) })}</span>
-        <span className={styles.detail}>{text}</span>
-        <span className={styles.actions}>
-          <Button size="sm" onPress={() => onOpen(message.conversation)}>
-            {t("agent.notice.open")}
-          </Button>
-          <Button size="sm" variant="ghost" onPress={() => discardMessage(message.id)}>
-            {t("agent.notice.discard")}
-          </Button>
-          <CopyButton text={text} />
-        </span>
-      </span>
     </li>
   );
 }

@@ -57,7 +57,7 @@ function nameIn({ active }: AgentState, id: string): string {
   return known ? customerName(known) : t("agent.customer");
 }
 
-/** Notifies the user, who may have moved on to another conversation, that a draft is back in the composer. */
+/** Notifies the user, who may have moved on to another conversation, that a message was not sent. */
 export function reportNotSent(conversation: string, detail: string): void {
   const at_ms = serverNow();
   addNotice({
@@ -70,7 +70,7 @@ export function reportNotSent(conversation: string, detail: string): void {
   });
 }
 
-export const notSentTitle = (conversation: string) =>
+const notSentTitle = (conversation: string) =>
   t("agent.notice.sendFailed", { name: nameIn(useAgentState.getState(), conversation) });
 
 function report(frame: Extract<ServerFrame, { agent_seq: number }>, before: AgentState): void {

@@ -1,23 +1,12 @@
 import type { TranscriptEntry } from "@kaiwa/sdk";
 import { useRouter } from "@tanstack/react-router";
 import { useEffect } from "react";
-import {
-  customerName,
-  errorMessage,
-  getConversation,
-  onFrame,
-  readCursor,
-  serverNow,
-  type UnsentMessage,
-  useAgentState,
-  useTranscripts,
-  useUnsent,
-} from "@/data";
+import { customerName, getConversation, onFrame, readCursor, serverNow, useAgentState, useTranscripts } from "@/data";
 import { parseBody } from "@/data/body";
 import { t } from "@/i18n";
 import { setTitleBadge, toast } from "@/ui";
 import { notifyDesktop, playSound } from "./alerts";
-import { markNoticesRead, type Notice, noticeAdded, notSentTitle, restoreNotices, useNotices } from "./notices";
+import { markNoticesRead, type Notice, noticeAdded, restoreNotices, useNotices } from "./notices";
 import { markRead, notificationAdded, type StaffNotification, useUnread, watchNotifications } from "./notifications";
 import { trackOwnChanges } from "./ownChanges";
 import { setStatus } from "./status";
@@ -43,7 +32,7 @@ const isFromCustomer = ({ content }: TranscriptEntry) =>
 
 function updateTitle(): void {
   const { offers, active } = useAgentState.getState();
-  let count = offers.length + useUnsent.getState().filter(({ state }) => state === "failed").length;
+  let count = offers.length;
   count += useNotices.getState().filter(({ isRead }) => !isRead).length;
   // These are counted through their unread messages.
   count += useUnread.getState().filter(({ kind }) => kind !== "assigned" && kind !== "reply").length;
@@ -108,16 +97,6 @@ function announceMessage(entry: TranscriptEntry, open: Open): void {
   notifyDesktop(customerName(getConversation(id) ?? conversation), { tag: id, body }, () => open(id));
 }
 
-/** The bell lists failed messages, and an open transcript shows its own. */
-function announceFailures(messages: UnsentMessage[], before: UnsentMessage[], open: Open): void {
-  for (const { id, conversation, state, error } of messages) {
-    if (state !== "failed" || !before.some((old) => old.id === id && old.state === "sending")) continue;
-    if (!document.hidden && location.pathname.endsWith(`/${getConversation(conversation)?.number}`)) continue;
-    const [title, detail] = [notSentTitle(conversation), errorMessage(error)];
-    announceNotice({ id, kind: "undelivered", at_ms: serverNow(), title, detail, conversation }, open);
-  }
-}
-
 /** Announces notifications and customers' messages, and counts the unread ones in the tab's title. Use it once. */
 export function useAttention(open: Open): void {
   const router = useRouter();
@@ -132,10 +111,9 @@ export function useAttention(open: Open): void {
       watchNotifications(),
       notificationAdded.subscribe((notification) => announceNotification(notification, go)),
       () => navigator.serviceWorker?.removeEventListener("message", onMessage),
-      useUnsent.subscribe((messages, before) => announceFailures(messages, before, open)),
       noticeAdded.subscribe((notice) => announceNotice(notice, open)),
       onFrame((frame) => frame.type === "entry" && announceMessage(frame, open)),
-      ...[useAgentState, useNotices, useTranscripts, useUnread, useUnsent].map((store) => store.subscribe(updateTitle)),
+      ...[useAgentState, useNotices, useTranscripts, useUnread].map((store) => store.subscribe(updateTitle)),
     ];
     updateTitle();
     return () => {

@@ -1,8 +1,10 @@
 /** The state of the sign-in page, which is also the target of invitation, setup and password reset links. */
+
 import type { Schemas } from "@kaiwa/sdk";
 import { create } from "zustand";
 import { api, unwrap } from "@/data";
 import { credential } from "@/data/client";
+import { forgetUser } from "@/data/lastUser";
 import { isMessageKey, t } from "@/i18n";
 import { homePath } from "@/navigation/destinations";
 import { errorCode, messageForCode } from "./errors";
@@ -62,6 +64,8 @@ export function proceed(outcome: Schemas["SignInOutcome"]): void {
   if (workspace) localStorage.setItem(WORKSPACE_KEY, workspace.trim());
   // The tab may still hold another user's token or unsent messages.
   for (const key of Object.keys(sessionStorage)) if (key.startsWith("kaiwa:")) sessionStorage.removeItem(key);
+  // An offline start must not continue as the previous user.
+  void forgetUser();
   show({ name: "loading" });
   location.replace(returnTo ?? homePath(outcome.permissions));
 }

@@ -3,10 +3,11 @@ import { Ear, Forward, LayoutTemplate, Lock, Reply, Split } from "lucide-react";
 import { type ReactNode, type Ref, Suspense, useImperativeHandle, useRef, useState } from "react";
 import { Tab, TabList, TabPanel, Tabs } from "react-aria-components";
 import { accessTo, isPhoneCall } from "@/conversation/access";
+import { claim } from "@/conversation/claim";
 import { composeEmail } from "@/conversation/drafts/compose";
 import { MODES, type Mode, setMode, useDraftStates } from "@/conversation/drafts/drafts";
 import { stageFiles } from "@/conversation/drafts/files";
-import { attempt, claim } from "@/conversation/operations";
+import { attempt } from "@/conversation/operations";
 import { hasLeftChat, useChannelAccounts, useEmailedFrom } from "@/conversation/queries";
 import { customerName, nextStep, serverNow, useSession } from "@/data";
 import { t, withCatalogs } from "@/i18n";
@@ -16,7 +17,7 @@ import { BesideTabs, Button, channelLabel, ErrorBoundary, formatDateTime, useNow
 import styles from "./Composer.module.css";
 import { DraftEditor } from "./DraftEditor";
 import { ConversationEmail } from "./email/ConversationEmail";
-import { OutgoingEmails } from "./email/OutgoingEmails";
+import { OutgoingRows } from "./OutgoingRows";
 import { useTemplates } from "./templates/queries";
 import { TemplateDialog } from "./templates/TemplateDialog";
 
@@ -178,7 +179,7 @@ export function Composer({
       onSelectionChange={(key) => setMode(id, MODES.find((one) => one === key) ?? mode)}
     >
       <BesideTabs>
-        <OutgoingEmails conversation={id} />
+        <OutgoingRows conversation={id} />
       </BesideTabs>
       <div className={styles.top}>
         <TabList aria-label={t("composer.modes")} className={styles.tabs}>

@@ -5,7 +5,6 @@ import { type RefObject, useEffect } from "react";
 import { plainText } from "@/conversation/drafts/document";
 import { getDrafts, hasContent, type MessageMode, useDrafts } from "@/conversation/drafts/drafts";
 import { stageFiles } from "@/conversation/drafts/files";
-import { useUploadingDraft } from "@/conversation/drafts/pending";
 import { sendDraft } from "@/conversation/drafts/send";
 import { useChannelAccounts } from "@/conversation/queries";
 import { SendMenu } from "@/conversation/scheduled/SendLater";
@@ -45,7 +44,6 @@ export function DraftEditor({ conversation, mode, isEmail, isBlocked, wantsFocus
   const prefersEnter = usePreferences((state) => state.sendsOnEnter);
   // An on-screen keyboard has no Shift+Enter.
   const sendsOnEnter = !useMediaQuery("(pointer: coarse)") && !isEmail && prefersEnter;
-  const isUploading = Boolean(useUploadingDraft(id, mode));
   const editor: Editor = useDraftEditor({
     id,
     mode,
@@ -60,7 +58,7 @@ export function DraftEditor({ conversation, mode, isEmail, isBlocked, wantsFocus
 
   function send() {
     const current = getDrafts(id)[mode];
-    if (isBlocked || isUploading || !current || !hasContent(current)) return;
+    if (isBlocked || !current || !hasContent(current)) return;
     setTyping(id, false);
     sendDraft(id, mode, serialize(current));
     editor.view.focus();
@@ -110,7 +108,6 @@ export function DraftEditor({ conversation, mode, isEmail, isBlocked, wantsFocus
             variant={mode === "reply" ? "primary" : "note"}
             icon={mode === "reply" ? SendHorizontal : Lock}
             isDisabled={isBlocked || !hasContent(draft)}
-            isPending={isUploading}
             onPress={send}
           >
             {t(`composer.send.${mode}`)}
@@ -122,7 +119,7 @@ export function DraftEditor({ conversation, mode, isEmail, isBlocked, wantsFocus
                 variant="primary"
                 icon={ChevronDown}
                 label={t("composer.email.sendOptions")}
-                isDisabled={isBlocked || isUploading || !hasContent(draft)}
+                isDisabled={isBlocked || !hasContent(draft)}
               />
             </SendMenu>
           )}

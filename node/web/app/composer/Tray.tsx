@@ -2,15 +2,13 @@ import { FileText, X } from "lucide-react";
 import { type ReactNode, useEffect, useState } from "react";
 import { plainText } from "@/conversation/drafts/document";
 import { type Draft, type Mode, type StagedFile, updateDraft } from "@/conversation/drafts/drafts";
-import { loadFile, unstageFile, useSaving, useUploads } from "@/conversation/drafts/files";
-import { useUploadingDraft } from "@/conversation/drafts/pending";
+import { loadFile, unstageFile, useSaving } from "@/conversation/drafts/files";
 import { IMAGE_TYPES } from "@/conversation/transcript/Attachment";
 import { t } from "@/i18n";
 import { formatBytes, IconButton, Tag } from "@/ui";
 import styles from "./Composer.module.css";
 
 export function FileChip({ file: { id, name, bytes }, onRemove }: { file: StagedFile; onRemove?: () => void }) {
-  const { progress, error } = useUploads((uploads) => uploads[id]) ?? {};
   const isSaving = useSaving((ids) => ids.includes(id));
   const [preview, setPreview] = useState<string>();
   useEffect(() => {
@@ -21,7 +19,7 @@ export function FileChip({ file: { id, name, bytes }, onRemove }: { file: Staged
     return () => void url.then((created) => created && URL.revokeObjectURL(created));
   }, [id]);
   return (
-    <div className={styles.file} aria-busy={isSaving} data-failed={error ? true : undefined}>
+    <div className={styles.file} aria-busy={isSaving}>
       {preview ? (
         <a href={preview} target="_blank" rel="noreferrer">
           <img src={preview} alt={t("composer.file.preview", { name })} />
@@ -33,9 +31,7 @@ export function FileChip({ file: { id, name, bytes }, onRemove }: { file: Staged
         <p className="truncate" title={name}>
           {name}
         </p>
-        <small>
-          {error ?? (progress === undefined ? formatBytes(bytes) : t("composer.file.uploading", { progress }))}
-        </small>
+        <small>{formatBytes(bytes)}</small>
       </div>
       {onRemove && <IconButton icon={X} size="sm" label={t("composer.file.remove", { name })} onPress={onRemove} />}
     </div>
@@ -55,15 +51,13 @@ export function Tray({
   children?: ReactNode;
 }) {
   const { files, choices, place, verbatim } = draft;
-  const heldText = useUploadingDraft(conversationId, mode)?.text;
   const change = (changed: Draft) => updateDraft(conversationId, mode, (current) => ({ ...current, ...changed }));
   return (
     <div className={styles.tray}>
       {children}
       {files?.map((file) => (
-        <FileChip key={file.id} file={file} onRemove={() => unstageFile(conversationId, mode, file.id)} />
+        <FileChip key={file.id} file={file} onRemove={() => unstageFile(conversationId, mode, file)} />
       ))}
-      {heldText && <small className="truncate">{t("composer.afterUpload", { text: heldText })}</small>}
       {choices?.map((choice) => (
         <Tag isPlain key={choice} onRemove={() => change({ choices: choices.filter((other) => other !== choice) })}>
           {choice}

@@ -1,24 +1,13 @@
 import type { Conversation, ConversationUpdate, Schemas } from "@kaiwa/sdk";
-import {
-  api,
-  command,
-  conversationQuery,
-  errorMessage,
-  getConversation,
-  getSession,
-  queryClient,
-  unwrap,
-  updateConversation,
-  useAgentState,
-} from "@/data";
+import { api, command, errorMessage, getConversation, getSession, unwrap, updateConversation } from "@/data";
 import { t } from "@/i18n";
 import { toast } from "@/ui";
-import { accessTo } from "./access";
+import { ensurePresence } from "./claim";
 import { waitForSends } from "./drafts/pending";
 import { inverseOfDetails } from "./inverse";
 import { pathOf } from "./queries";
 import { missingIn, withRequired } from "./required";
-import { affectsReplies, setAside, setsAside } from "./unseen";
+import { affectsReplies, setsAside, warnOfDraft } from "./unseen";
 
 /** Runs an action, and shows its failure as a toast. */
 export async function attempt(action: () => unknown): Promise<void> {
@@ -36,15 +25,19 @@ export function statusSnapshot({ status, snoozed_until_ms, spam }: Conversation)
 
 /**
  * Applies an update without overtaking the user's messages or hiding the customer's. Returns the states around it: a
- * reply that it waited for may have changed `shown`. Throws an `ApiError`.
+ * reply that it waited for may have changed `shown`. Returns nothing if the outbox will apply it later.
+ * Throws an `ApiError`.
  */
 export async function applyUpdate(shown: Conversation, update: ConversationUpdate) {
   const id = shown.conversation;
-  const change = async () => ({ before: getConversation(id) ?? shown, after: await updateConversation(id, update) });
-  if (setsAside(update)) return setAside(shown, change, ({ after }) => after.last_seq);
+  if (setsAside(update)) {
+    const change = await (await import("./outbox/send")).sendUpdate(shown, update);
+    warnOfDraft(shown);
+    return change;
+  }
   // Taking a conversation back is a way to retry a failed reply.
   if (affectsReplies(update) && update.assignee !== getSession().agent) await waitForSends(shown);
-  return change();
+  return { before: getConversation(id) ?? shown, after: await updateConversation(id, update) };
 }
 
 /** Applies an update, and shows `message` with an Undo button. Throws an `ApiError`. */
@@ -53,7 +46,9 @@ export async function updateWithUndo(
   update: ConversationUpdate,
   message = t("conversation.done.updated", { number: shown.number }),
 ): Promise<void> {
-  const { before, after } = await applyUpdate(shown, update);
+  const change = await applyUpdate(shown, update);
+  if (!change) return;
+  const { before, after } = change;
   const inverse = inverseOfDetails(update, before);
   // Undoing a tag must not also undo a change of status that happened since.
   const moves = ["status", "spam", "assignee", "queue"].some((name) => name in update);
@@ -86,24 +81,6 @@ export async function finishWrapUp(current: Conversation, disposition?: string):
     const request = { params: pathOf(current), body };
     await withRequired(current, () => unwrap(api.POST("/v1/conversations/{conversation}/wrap-up/finish", request)));
   }
-}
-
-/** Live work needs a presence. Away provides one without attracting offers. */
-async function ensurePresence(reason: string): Promise<void> {
-  if (useAgentState.getState().presence === "offline")
-    await command({ type: "sign_in", presence: { state: "away", reason } });
-}
-
-/** Makes the user the assignee. Throws `already_assigned` if a colleague took an unassigned conversation first. */
-export async function claim(current: Conversation, update?: ConversationUpdate): Promise<void> {
-  const { conversation, epoch } = current;
-  if (accessTo(current, getSession()).isOffered && epoch != null) {
-    await command({ type: "accept", conversation, epoch });
-    await queryClient.fetchQuery({ ...conversationQuery(conversation), staleTime: 0 });
-    return;
-  }
-  if (current.live) await ensurePresence("busy");
-  await updateConversation(conversation, { ...update, assignee: getSession().agent, if_unassigned: !current.assignee });
 }
 
 /** Joins a conversation as a supervisor, or changes the role. */

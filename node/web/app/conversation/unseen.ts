@@ -25,7 +25,8 @@ export const affectsReplies = (update: ConversationUpdate) =>
 
 const isIncoming = (entry: TranscriptEntry) => isInbound(entry) && !isOriginalEmail(entry);
 
-function hasReceived(id: string, seen: number): boolean {
+/** Returns whether the followed transcript has a customer's message after `seen`. */
+export function hasReceived(id: string, seen: number): boolean {
   const { entries } = getConnection().transcripts.get(id);
   return entries.some((entry) => entry.seq > seen && isIncoming(entry));
 }
@@ -50,7 +51,8 @@ function catchesUp(id: string, seq: number): Promise<boolean> {
   });
 }
 
-async function hasStored(conversation: string, after: number): Promise<boolean> {
+/** Like `hasReceived`, but asks the server. Throws an `ApiError`. */
+export async function hasStored(conversation: string, after: number): Promise<boolean> {
   const params = { path: { conversation }, query: { after } };
   const { entries, next_after } = await unwrap(api.GET("/v1/conversations/{conversation}/entries", { params }));
   return entries.map(checkEntry).some(isIncoming) || (next_after != null && hasStored(conversation, next_after));
@@ -79,24 +81,23 @@ export async function reopenIfUnseen(
   }
 }
 
+/** Points out a reply that the user may take for sent, because the conversation has left the open views. */
+export function warnOfDraft({ conversation, number }: Conversation): void {
+  if (hasContent(getDrafts(conversation).reply)) toast.error(t("conversation.draftNotSent", { number }));
+}
+
 /**
- * Runs a change that resolves, snoozes or marks as pending, after the user's own messages. Throws `unsent_message` or
- * `unseen_message` instead of running it, and reverts it later if it has crossed a customer's message. `lastSeqOf`
- * returns the conversation's last entry after the change, which usually saves a request.
+ * Runs a macro or command that resolves, snoozes or marks as pending, after the user's own messages. Throws
+ * `unsent_message` or `unseen_message` instead of running it, and reverts it later if it has crossed a customer's message.
  */
-export async function setAside<T>(
-  shown: Conversation,
-  change: () => Promise<T>,
-  lastSeqOf?: (result: T) => number,
-): Promise<T> {
+export async function setAside<T>(shown: Conversation, change: () => Promise<T>): Promise<T> {
   const id = shown.conversation;
   const seen = seenUntil.get(id) ?? shown.last_seq;
   await waitForSends(shown);
   if (hasReceived(id, seen)) throw new ApiError({ code: "unseen_message", detail: `#${shown.number}` });
   const before = getConversation(id) ?? shown;
   const result = await withRequired(shown, change);
-  void reopenIfUnseen(before, seen, lastSeqOf?.(result));
-  // A reload during an upload turns a reply back into a draft, which the user may take for sent.
-  if (hasContent(getDrafts(id).reply)) toast.error(t("conversation.draftNotSent", { number: shown.number }));
+  void reopenIfUnseen(before, seen);
+  warnOfDraft(shown);
   return result;
 }

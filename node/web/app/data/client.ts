@@ -29,7 +29,16 @@ setTimerWorker(timersUrl);
 
 export const nodes = new NodePool(location.origin, relayUrl);
 export const credential = new StaffSession(nodes, takeTokenFromUrl(location.href) ?? readStored(TOKEN_KEY));
-const http = new HttpClient(nodes, credential);
+
+class SessionClient extends HttpClient {
+  /** After an offline start there may be no token yet, and the cookie could be someone else's by now. */
+  protected override async send(request: Request): Promise<Response> {
+    if (credential.user && !credential.token) await credential.renew();
+    return super.send(request);
+  }
+}
+
+const http = new SessionClient(nodes, credential);
 
 /** The typed REST API. Requests fail over between nodes, and are anonymous until `loadSession` has succeeded. */
 export const api = http.api;

@@ -2,8 +2,10 @@ import {
   type Ack,
   type ApiError,
   type Command,
+  type CommandKey,
   type ConnectionStatus,
   Emitter,
+  repeatCommand,
   type Schemas,
   type ServerFrame,
   WatchingConnection,
@@ -23,10 +25,12 @@ export const useConnectionState = create<{ status: ConnectionStatus; error?: Api
   status: "connecting",
 }));
 
+const options = () => ({ nodes, tokens: credential, storageKey: storageKey("connection") });
+
 /** Returns the tab's connection. Throws unless the session is loaded. */
 export function getConnection(): WatchingConnection {
   if (!connection) {
-    connection = new WatchingConnection({ nodes, tokens: credential, storageKey: storageKey("connection") });
+    connection = new WatchingConnection(options());
     connection.frames.subscribe((frame) => frames.emit(frame));
     connection.statusChanged.subscribe((status, error) => useConnectionState.setState({ status, error }));
   }
@@ -35,6 +39,9 @@ export function getConnection(): WatchingConnection {
 
 /** Runs a command exactly once, waiting for a connection if necessary. Rejects with an `ApiError`. */
 export const command = (frame: Command): Promise<Ack> => getConnection().command(frame);
+
+/** Runs a command that another page transmitted under `key`, unless it has run. Rejects with an `ApiError`. */
+export const repeat = (frame: Command, key: CommandKey): Promise<Ack> => repeatCommand(options(), frame, key);
 
 /** Returns the server's time in Unix milliseconds. Use it for deadlines, because the local clock may be wrong. */
 export const serverNow = (): number => connection?.now() ?? Date.now();

@@ -191,12 +191,13 @@ function showOwnChange(id: string): void {
   );
 }
 
-/** Changes a conversation atomically, and updates the cache and the lists. Throws an `ApiError`. */
-export async function updateConversation(id: string, update: ConversationUpdate): Promise<Conversation> {
+/** Changes a conversation atomically, and updates the cache and the lists. `key` is an idempotency key. Throws an `ApiError`. */
+export async function updateConversation(id: string, update: ConversationUpdate, key?: string): Promise<Conversation> {
   const isOwn = getConversation(id)?.assignee === getSession().agent;
   const request = api.PATCH("/v1/conversations/{conversation}", {
     params: { path: { conversation: id } },
     body: update,
+    headers: key ? { "Idempotency-Key": key } : {},
   });
   const conversation = await latest(id, unwrap(request)).catch((error: unknown) => {
     const isForUser = "assignee" in update ? update.assignee === getSession().agent : isOwn;

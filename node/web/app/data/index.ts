@@ -2,7 +2,7 @@ export { ApiError, unwrap } from "@kaiwa/sdk";
 export { setTyping, useTyping, useViewers, type Viewer, type ViewerActivity } from "./activity";
 export { type AgentState, type Offer, onAgentFrame, useAgentState } from "./agent";
 export { api, apiFetch, apiUrl, postOnUnload, uploadFile } from "./client";
-export { command, findTargets, getConnection, onFrame, serverNow, useConnectionState } from "./connection";
+export { command, findTargets, getConnection, onFrame, repeat, serverNow, useConnectionState } from "./connection";
 export {
   cacheConversation,
   conversationQuery,
@@ -18,13 +18,7 @@ export {
 } from "./conversations";
 export { errorMessage } from "./errors";
 export { nextStep, useAdministrators } from "./help";
-export {
-  discardMessage,
-  findStored,
-  retryMessage,
-  sendMessage,
-  useUnsent,
-} from "./messages";
+export { useOfflineStart } from "./lastUser";
 export { type ConversationPage, fetchPage, pageSource } from "./pages";
 export { usePresence } from "./presence";
 export { keys, queryClient, refresh, refreshLists } from "./queries";
@@ -41,7 +35,6 @@ export {
   VERSIONED,
 } from "./settings";
 export { useTranscript, useTranscripts } from "./transcripts";
-export { hasUnsent, type OutgoingMessage, type UnsentMessage } from "./unsent";
 export { getSession, type Session, storageKey, useCan, useCanInAllQueues, useSession } from "./user";
 export { useWallboard } from "./wallboard";
 export { useWatch, useWatchedQuery, type WatchSource, watchedQuery } from "./watches";

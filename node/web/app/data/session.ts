@@ -2,7 +2,7 @@ import { ApiError, backoff, isSessionRefusal, sleep } from "@kaiwa/sdk";
 import { credential, nodes, TOKEN_KEY } from "./client";
 import { getConnection } from "./connection";
 import { reportActivity } from "./idle";
-import { restoreUnsent } from "./messages";
+import { forgetUser, resumeLastUser } from "./lastUser";
 import { refreshLists } from "./queries";
 import { watchSettings } from "./settings";
 import { observeTranscripts } from "./transcripts";
@@ -10,6 +10,8 @@ import { getSession, type Session, storageKey } from "./user";
 
 const CLEANUP_TIMEOUT_MS = 2000;
 const LOAD_FOR_MS = 15_000;
+/** How long a start waits for the server before it continues as the last user. */
+const PATIENCE_MS = 4000;
 const RECENT_MS = 10_000;
 const STRANDED_AFTER_MS = 10 * 60_000;
 
@@ -22,8 +24,8 @@ let isLeaving = false;
 const signOutMessage = () => `${credential.isEmbedded}:${getSession().tenant}:${getSession().agent}`;
 
 /**
- * Identifies the user and connects, once. Resolves to `null` if nobody is signed in. Rejects with an `ApiError` if the
- * cluster stays unavailable, and can then be called again.
+ * Identifies the user and connects, once. Resolves to `null` if nobody is signed in. If the server cannot be reached, it
+ * continues as the last user. Without one, it rejects with an `ApiError`, and can then be called again.
  */
 export function loadSession(): Promise<Session | null> {
   loading ??= load().finally(() => {
@@ -36,14 +38,18 @@ async function load(): Promise<Session | null> {
   const deadline = performance.now() + LOAD_FOR_MS;
   for (let attempt = 3; !credential.user; attempt++) {
     try {
-      await credential.renew();
+      const renewal = credential.renew();
+      const isSlow = await Promise.race([renewal, sleep(PATIENCE_MS).then(() => true)]);
+      if (isSlow && !resumeLastUser()) await renewal;
     } catch (error) {
       if (isSessionRefusal(error)) {
+        await forgetUser();
         refusal = error;
         credential.token = undefined;
         sessionStorage.removeItem(TOKEN_KEY);
         return null;
       }
+      if (resumeLastUser()) break;
       if (!(error instanceof ApiError) || performance.now() > deadline) throw error;
       await sleep(backoff(attempt));
     }
@@ -79,8 +85,17 @@ async function connect(): Promise<void> {
   const connection = getConnection();
   connection.statusChanged.subscribe((_, error) => error && verify());
   observeTranscripts();
+  if (!credential.token) {
+    connection.suspend();
+    const stop = credential.renewed.subscribe(() => {
+      stop();
+      connection.resume();
+    });
+  }
+  addEventListener("online", () => credential.age > STRANDED_AFTER_MS && verify());
   await connection.start();
-  restoreUnsent();
+  // The outbox repeats the messages from before a reload, as it does those of closed tabs.
+  for (const { id } of connection.outbox.pending) if (id.startsWith(storageKey(""))) connection.outbox.cancel(id);
 }
 
 /** Returns the URL of the sign-in page, with the page to return to and the reason for signing in again. */
@@ -104,6 +119,8 @@ export function fallbackSignInUrl(): string | undefined {
 export async function signOut(): Promise<void> {
   isSigningOut = true;
   try {
+    // This much works without a connection.
+    await forgetUser();
     await credential.signOut();
     otherTabs.postMessage(signOutMessage());
     await leave("/sign-in?reason=signed_out");
@@ -126,7 +143,12 @@ async function deleteDatabases(): Promise<void> {
     if (name?.startsWith(storageKey(""))) indexedDB.deleteDatabase(name);
 }
 
-/** Loads another page, which discards everything in memory. `keepDrafts` also keeps unsent messages and files. */
+async function closeNotifications(): Promise<void> {
+  const worker = await navigator.serviceWorker?.getRegistration();
+  for (const notification of (await worker?.getNotifications()) ?? []) notification.close();
+}
+
+/** Loads another page, which discards everything in memory. `keepDrafts` also keeps the outbox and its files. */
 async function leave(path: string, { keepDrafts = false } = {}): Promise<void> {
   if (isLeaving) return;
   isLeaving = true;
@@ -138,7 +160,7 @@ async function leave(path: string, { keepDrafts = false } = {}): Promise<void> {
     fetch("/sign-in", { method: "HEAD" }).catch(() => {
       origin = fallback;
     });
-  const work = [keepDrafts || deleteDatabases(), checkHome()];
+  const work = [forgetUser(), closeNotifications(), keepDrafts || deleteDatabases(), checkHome()];
   await Promise.race([Promise.allSettled(work), sleep(CLEANUP_TIMEOUT_MS)]);
   clearWebStorage(keepDrafts);
   // Other listeners would ask about unsaved changes, or store their state again.

@@ -2,11 +2,9 @@ import { checkEntry, type Schemas, type Transcript, type TranscriptEntry, unwrap
 import { useQueries, useQuery } from "@tanstack/react-query";
 import { useEffect, useMemo } from "react";
 import { create } from "zustand";
-import { useShallow } from "zustand/react/shallow";
 import { api } from "./client";
 import { getConnection } from "./connection";
 import { getConversation } from "./conversations";
-import { useUnsent, withoutDelivered } from "./messages";
 import { keys, refresh } from "./queries";
 import { useWatch } from "./watches";
 
@@ -85,7 +83,7 @@ function useRereadEvents(conversation: string, entries: TranscriptEntry[]): Tran
 }
 
 /**
- * Follows a conversation, and returns its entries and the user's unsent messages. If the user loses access, `error` is
+ * Follows a conversation, and returns its entries. If the user loses access, `error` is
  * set and `entries` keeps what they have already seen.
  */
 export function useTranscript(id: string) {
@@ -109,7 +107,6 @@ export function useTranscript(id: string) {
 
   const followed = useRereadEvents(id, live?.entries ?? NO_ENTRIES);
   const entries = isRefused && stored.data && stored.data.length > followed.length ? stored.data : followed;
-  const messages = useUnsent(useShallow((all) => all.filter(({ conversation }) => conversation === id)));
   const error = isRefused ? stored.error : null;
   const isLoading = !live?.isLoaded && (!isRefused || stored.isPending);
   return useMemo(() => {
@@ -118,6 +115,6 @@ export function useTranscript(id: string) {
       refresh({ queryKey: storedKey(id) });
       refresh({ queryKey: keys.conversation(id) });
     };
-    return { entries, unsent: withoutDelivered(messages, entries), isLoading, error, retry };
-  }, [id, entries, messages, isLoading, error]);
+    return { entries, isLoading, error, retry };
+  }, [id, entries, isLoading, error]);
 }

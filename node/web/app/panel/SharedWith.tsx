@@ -1,8 +1,8 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { RefreshCw, X } from "lucide-react";
-import { dropRecipient } from "@/composer/email/dropRecipient";
 import { accessTo } from "@/conversation/access";
+import { dropRecipient } from "@/conversation/drafts/dropRecipient";
 import { api, errorMessage, unwrap, useSession } from "@/data";
 import { t } from "@/i18n";
 import { formatDate, formatDateTime, IconButton, Section, toast } from "@/ui";

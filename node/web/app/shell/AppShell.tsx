@@ -2,7 +2,7 @@ import { Outlet, useLocation } from "@tanstack/react-router";
 import { Printer } from "lucide-react";
 import { type ReactElement, useEffect } from "react";
 import { ConnectionBanner } from "@/agent";
-import { watchOutbox } from "@/composer/email/watchOutbox";
+import { watchOutbox } from "@/conversation/outbox/watch";
 import { t } from "@/i18n";
 import { listenForShortcuts, useCommands } from "@/navigation/commands";
 import { Isolated } from "@/navigation/Isolated";
@@ -11,9 +11,10 @@ import { printPage } from "@/ui";
 import styles from "./AppShell.module.css";
 import { NavigationRail } from "./NavigationRail";
 import { Offers } from "./Offers";
-import { prefetchChunks } from "./prefetch";
 import { TopBar } from "./TopBar";
 
+/** Background work waits this long for the first screen. */
+const SETTLE_MS = 3000;
 const CONVERSATION_PATH = /^\/(inbox\/[^/]+|conversations)\/[^/]+/;
 
 /** The frame around every signed-in page. */
@@ -21,7 +22,11 @@ export function AppShell(): ReactElement {
   const showsConversation = useLocation({ select: ({ pathname }) => CONVERSATION_PATH.test(pathname) });
   useEffect(listenForShortcuts, []);
   useEffect(watchOutbox, []);
-  useEffect(prefetchChunks, []);
+  useEffect(() => {
+    const prepare = () => import("@/offline").then(({ prepareForOffline }) => prepareForOffline(), console.warn);
+    const timer = setTimeout(prepare, SETTLE_MS);
+    return () => clearTimeout(timer);
+  }, []);
   const group = t("shell.group.general");
   useCommands([
     { id: "print", label: t("ui.print.page"), group, icon: Printer, shortcut: "mod+p", run: () => printPage() },

@@ -2,7 +2,7 @@ import { ChartNoAxesColumn, ChevronDown, CircleDot, Headset, Power } from "lucid
 import { lazy, Suspense, useState } from "react";
 import { STATUS_DOTS, type Status, setStatus, statusId, statusName, statusOf } from "@/agent/status";
 import { AudioSettingsDialog } from "@/calls/lazy";
-import { useAgentState, useCan, useDirectory } from "@/data";
+import { useAgentState, useCan, useDirectory, useOfflineStart } from "@/data";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import { Isolated } from "@/navigation/Isolated";
@@ -26,7 +26,8 @@ const PerformanceDialog = lazy(async () => ({ default: (await import("./Performa
 /** The user's status, and a menu to change it. Renders nothing for users who do not handle conversations. */
 export function StatusMenu() {
   const presence = useAgentState((state) => state.presence);
-  if (!useCan("conversations:handle")) return null;
+  const isOffline = useOfflineStart(Boolean);
+  if (!useCan("conversations:handle") || isOffline) return null;
   return presence ? <StatusControls current={statusOf(presence)} /> : <Skeleton width={104} height={28} />;
 }
 

@@ -1,7 +1,8 @@
 import { SquarePen } from "lucide-react";
-import { lazy } from "react";
+import { lazy, Suspense, useEffect } from "react";
 import { NotificationsButton } from "@/agent";
 import { useNewConversationOpen } from "@/conversation/drafts/compose";
+import { useOutbox } from "@/conversation/outbox/store";
 import { useRequiredQuestions } from "@/conversation/required";
 import { useCan, useDirectory, useSession } from "@/data";
 import { DemoPanel } from "@/demo/DemoPanel";
@@ -9,9 +10,10 @@ import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import { destinationsFor } from "@/navigation/destinations";
 import { Isolated } from "@/navigation/Isolated";
+import { lazyPage, preloadOnInput } from "@/navigation/lazyPage";
 import { CallButton } from "@/outbound/lazy";
 import { SearchBox } from "@/search/SearchBox";
-import { Button, IconButton, Logo, Tooltip, useIsPhone, useMediaQuery } from "@/ui";
+import { Button, ErrorBoundary, IconButton, Logo, Tooltip, useIsPhone, useMediaQuery } from "@/ui";
 import styles from "./AppShell.module.css";
 import { StatusMenu } from "./StatusMenu";
 import { UserMenu } from "./UserMenu";
@@ -35,6 +37,19 @@ function RequiredQuestion() {
         <RequiredDialog {...question} />
       </Isolated>
     )
+  );
+}
+
+const OutboxButton = lazyPage(() => import("./OutboxButton"), "OutboxButton");
+
+function Outbox() {
+  // It is needed when the server can no longer provide it.
+  useEffect(() => preloadOnInput(OutboxButton), []);
+  const hasItems = useOutbox((items) => items.some(({ state }) => state !== "sent"));
+  return (
+    <ErrorBoundary fallback={null}>
+      <Suspense>{hasItems && <OutboxButton />}</Suspense>
+    </ErrorBoundary>
   );
 }
 
@@ -99,6 +114,7 @@ export function TopBar() {
         </div>
       )}
       <div className={styles.tools}>
+        <Outbox />
         {isAgent && (
           <>
             <NewConversation />

@@ -2,9 +2,9 @@ import { useNavigate } from "@tanstack/react-router";
 import { Bell, Download, Keyboard, Languages, LogOut, Monitor, Moon, Sun, UserRound } from "lucide-react";
 import { lazy, useState } from "react";
 import { Button } from "react-aria-components";
-import { useOutbox } from "@/composer/email/outbox";
 import { hasDrafts } from "@/conversation/drafts/drafts";
-import { errorMessage, hasUnsent, signOut, useAgentState, useSession } from "@/data";
+import { useOutbox } from "@/conversation/outbox/store";
+import { errorMessage, signOut, useAgentState, useSession } from "@/data";
 import { LANGUAGES, type Language, language, setLanguage, t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import { Isolated } from "@/navigation/Isolated";
@@ -28,7 +28,7 @@ export function UserMenu() {
     Object.values(active).some(({ live, phase }) => live && phase === "assigned"),
   );
   function requestSignOut() {
-    const hasText = hasUnsent() || hasDrafts() || useOutbox.getState().length > 0;
+    const hasText = hasDrafts() || useOutbox.getState().some(({ state }) => state !== "sent");
     setLosesText(hasText);
     if (hasText || isChatting) setConfirming(true);
     else signOut().catch((error) => toast.error(t("shell.signOutFailed"), { description: errorMessage(error) }));

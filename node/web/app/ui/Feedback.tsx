@@ -1,5 +1,15 @@
 import clsx from "clsx";
-import { CircleAlert, CircleCheck, Info, Lock, type LucideIcon, RotateCw, TriangleAlert, X } from "lucide-react";
+import {
+  CircleAlert,
+  CircleCheck,
+  Info,
+  Lock,
+  type LucideIcon,
+  RotateCw,
+  TriangleAlert,
+  WifiOff,
+  X,
+} from "lucide-react";
 import { Component, type ReactNode } from "react";
 import { ApiError, errorMessage } from "@/data";
 import { t } from "@/i18n";
@@ -102,12 +112,14 @@ interface ErrorStateProps {
 export function ErrorState({ error, title = t("ui.error"), onRetry, ...props }: ErrorStateProps) {
   const needsReload = isChunkError(error);
   const isForbidden = error instanceof ApiError && error.status === 403;
+  // A lost connection fails many parts of a page at once, and they recover with it.
+  const isOffline = error instanceof ApiError && error.code === "network";
   const retry = needsReload ? reloadWhenReachable : !isForbidden && onRetry;
   return (
     <EmptyState
       {...props}
-      tone="danger"
-      icon={isForbidden ? Lock : CircleAlert}
+      tone={isOffline ? undefined : "danger"}
+      icon={isForbidden ? Lock : isOffline ? WifiOff : CircleAlert}
       title={title}
       description={needsReload ? t("ui.chunkError") : error != null && errorMessage(error)}
       action={

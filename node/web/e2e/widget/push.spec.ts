@@ -4,7 +4,7 @@ import { CustomerChat, checkPage, shopPage } from "../support/chat";
 import { agentInbox } from "../support/inbox";
 import { test, useTestPushService } from "../support/push";
 
-test.use({ launchOptions: { executablePath: CHROMIUM }, permissions: ["notifications"] });
+test.use({ launchOptions: { executablePath: CHROMIUM }, permissions: ["notifications"], serviceWorkers: "allow" });
 
 test("a customer who left the site gets the reply as a push notification", async ({
   workspace,

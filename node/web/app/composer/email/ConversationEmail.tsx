@@ -114,7 +114,7 @@ export function ConversationEmail({ conversation, mode, isBlocked, wantsFocus }:
     try {
       if (isBlocked || !submitEmail(id, mode, defaults ?? (await load()), () => ({ conversation: id }))) return;
       if (!update) return focusComposer(id);
-      await applyUpdate(conversation, update);
+      if (!(await applyUpdate(conversation, update))) return;
       // An Undo button here would replace the email's, and seem to recall it.
       toast.success(t("composer.email.sent"), { description: t(`conversation.done.${update.status}`, { number }) });
     } catch (failure) {
@@ -129,7 +129,7 @@ export function ConversationEmail({ conversation, mode, isBlocked, wantsFocus }:
 
   const notices = (
     <>
-      {error && !isBlocked && (
+      {error && !defaults && !isBlocked && (
         <Banner
           tone="danger"
           action={

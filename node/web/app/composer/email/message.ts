@@ -10,11 +10,11 @@ import {
   updateDraft,
 } from "@/conversation/drafts/drafts";
 import { TEXT_MAX_BYTES } from "@/conversation/drafts/send";
+import { send } from "@/conversation/outbox/send";
+import type { EmailContent } from "@/conversation/outbox/store";
 import { t } from "@/i18n";
 import { formatBytes } from "@/ui";
 import { serializeDocument } from "../serialize";
-import { sendEmail } from "./delivery";
-import type { OutgoingEmail } from "./outbox";
 import { isAddress, type Recipient } from "./recipients";
 
 /** The server's limit. */
@@ -77,7 +77,7 @@ export function submitEmail(
   id: string,
   mode: Mode,
   defaults: EmailDefaults,
-  destination: (email: Envelope) => Pick<OutgoingEmail, "conversation" | "start" | "sendAt">,
+  destination: (email: Envelope) => Pick<EmailContent, "conversation" | "start" | "sendAt">,
 ): boolean {
   const { next, ...draft } = getDrafts(id)[mode] ?? {};
   if (!isSendable(draft)) return false;
@@ -88,7 +88,8 @@ export function submitEmail(
   updateDraft(id, mode, (current) => (error ? { ...current, error } : (next ?? {})));
   if (error) return false;
   const { action, to, cc, bcc, quote, signature } = email;
-  sendEmail({
+  void send({
+    kind: "email",
     ...destination(email),
     mode,
     draft: { ...draft, email },

@@ -1,7 +1,7 @@
 import { useState } from "react";
+import { prepareReply } from "@/conversation/claim";
 import { type ConversationDialogProps, FormDialog } from "@/conversation/dialogs/FormDialog";
 import { waitForSends } from "@/conversation/drafts/pending";
-import { prepareReply } from "@/conversation/drafts/send";
 import { pathOf } from "@/conversation/queries";
 import { api, unwrap } from "@/data";
 import { language, t } from "@/i18n";

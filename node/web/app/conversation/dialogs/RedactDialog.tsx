@@ -1,9 +1,10 @@
 import type { TranscriptEntry } from "@kaiwa/sdk";
 import { useState } from "react";
-import { api, refresh, sendMessage, unwrap, useCan, useDirectory } from "@/data";
+import { api, refresh, unwrap, useCan, useDirectory } from "@/data";
 import { parseBody } from "@/data/body";
 import { t } from "@/i18n";
 import { formatDateTime, Select, TextField } from "@/ui";
+import { sendMessage } from "../outbox/send";
 import { messageOf } from "../transcript/chat/model";
 import styles from "./Dialogs.module.css";
 import { FormDialog } from "./FormDialog";

@@ -21,8 +21,8 @@ import {
   TextField,
   toast,
 } from "@/ui";
+import { claim } from "../claim";
 import { waitForSends } from "../drafts/pending";
-import { claim } from "../operations";
 import { attributeOf, pathOf, useChannelAccounts } from "../queries";
 import { type ConversationDialogProps, FormDialog } from "./FormDialog";
 

@@ -1,11 +1,10 @@
 import { randomId, type Schemas } from "@kaiwa/sdk";
 import { createStore, delMany, get, set, type UseStore } from "idb-keyval";
 import { create } from "zustand";
-import { reportNotSent } from "@/agent/notices";
-import { apiFetch, errorMessage, storageKey, uploadFile } from "@/data";
+import { apiFetch, storageKey } from "@/data";
 import { t } from "@/i18n";
 import { formatBytes, toast } from "@/ui";
-import { type Draft, getDrafts, type Mode, type StagedFile, updateDraft, warnNotSaved } from "./drafts";
+import { type Draft, type Mode, type StagedFile, updateDraft, warnNotSaved } from "./drafts";
 
 /** The server's limits. */
 const FILE_MAX_BYTES = 10 << 20;
@@ -20,25 +19,14 @@ function store(): UseStore {
   return database;
 }
 
-/** The key of a staged file's upload path, with which any tab can continue an attempt instead of repeating it. */
-const uploadKey = (id: string) => `${id}:upload`;
-
-/** The running and failed uploads, by the ID of the staged file. `progress` is from 0 to 1. */
-export const useUploads = create<
-  Record<string, { progress?: number; controller?: AbortController; error?: string } | undefined>
->(() => ({}));
+/** The progress of the running uploads, from 0 to 1, by the ID of the staged file. */
+export const useUploads = create<Record<string, number | undefined>>(() => ({}));
 
 /** The IDs of the files that are being written to IndexedDB. A reload would abort the write. */
 export const useSaving = create<string[]>(() => []);
 
 const confirmUnload = (event: Event) => event.preventDefault();
-function guardUnload(): void {
-  const isUploading = Object.values(useUploads.getState()).some((upload) => upload?.controller);
-  if (isUploading || useSaving.getState().length) addEventListener("beforeunload", confirmUnload);
-  else removeEventListener("beforeunload", confirmUnload);
-}
-useUploads.subscribe(guardUnload);
-useSaving.subscribe(guardUnload);
+useSaving.subscribe((ids) => (ids.length ? addEventListener : removeEventListener)("beforeunload", confirmUnload));
 
 /** Returns whether a file can be sent, and otherwise tells the user why not. */
 export function isSendable({ name, size }: File, { isEmail = false } = {}): boolean {
@@ -103,45 +91,8 @@ export async function loadFile(id: string): Promise<File | undefined> {
   return inMemory.get(id) ?? get<File>(id, store()).catch(() => undefined);
 }
 
-/** Removes a file from a draft, and cancels its upload. Never rejects. */
-export async function unstageFile(conversation: string, mode: Mode, id: string): Promise<void> {
-  const { [id]: upload, ...others } = useUploads.getState();
-  upload?.controller?.abort();
-  useUploads.setState(others, true);
-  inMemory.delete(id);
-  updateDraft(conversation, mode, (draft) => ({ ...draft, files: draft.files?.filter((file) => file.id !== id) }));
-  await delMany([id, uploadKey(id)], store()).catch(warnNotSaved);
-}
-
-/** Posts a staged file once, even if several tabs send it. Returns `false` if it was removed, or failed and stays staged. */
-export async function sendFile(conversation: string, mode: Mode, id: string): Promise<boolean> {
-  const findStaged = () => getDrafts(conversation)[mode]?.files?.find((file) => file.id === id);
-  const staged = findStaged();
-  if (!staged || useUploads.getState()[id]?.controller) return false;
-  const controller = new AbortController();
-  const { signal } = controller;
-  const onProgress = (progress: number) => useUploads.setState({ [id]: { progress, controller } });
-  const onCreated = (path: string) => set(uploadKey(id), path, store()).catch(warnNotSaved);
-  const fail = (error: string) => {
-    useUploads.setState({ [id]: { error } });
-    reportNotSent(conversation, `${t("composer.file.failed", { name: staged.name })}: ${error}`);
-    return false;
-  };
-  async function send() {
-    const resume = await get<string>(uploadKey(id), store()).catch(() => undefined);
-    const file = await loadFile(id);
-    if (findStaged()) {
-      if (!file) return fail(t("composer.file.lost"));
-      await uploadFile(conversation, file, { private: mode !== "reply", resume, onCreated, onProgress, signal });
-    }
-    await unstageFile(conversation, mode, id);
-    return true;
-  }
-  onProgress(0);
-  try {
-    // Web Locks need a secure context.
-    return await (navigator.locks ? navigator.locks.request(storageKey(uploadKey(id)), { signal }, send) : send());
-  } catch (error) {
-    return !signal.aborted && fail(errorMessage(error));
-  }
+/** Removes a file from a draft. Never rejects. */
+export async function unstageFile(conversation: string, mode: Mode, removed: StagedFile): Promise<void> {
+  updateDraft(conversation, mode, (draft) => ({ ...draft, files: draft.files?.filter(({ id }) => id !== removed.id) }));
+  await deleteFiles({ files: [removed] });
 }

@@ -6,9 +6,9 @@ import { api, customerName, errorMessage, keys, unwrap, useNames, useSession } f
 import { t } from "@/i18n";
 import { Button, ErrorState, formatDateTime, TextField, toast } from "@/ui";
 import { accessTo } from "../access";
+import { prepareReply } from "../claim";
 import { FormDialog } from "../dialogs/FormDialog";
 import { insertIntoDraft } from "../drafts/drafts";
-import { prepareReply } from "../drafts/send";
 import { FutureTimeField, localTime } from "../pickers";
 import { pathOf } from "../queries";
 import { snoozePresets } from "../snoozePresets";

@@ -2,8 +2,8 @@ import type { Schemas } from "@kaiwa/sdk";
 import { api, errorMessage, unwrap } from "@/data";
 import { t } from "@/i18n";
 import { formatDateTime, toast } from "@/ui";
+import { prepareReply } from "../claim";
 import { getDrafts, updateDraft } from "../drafts/drafts";
-import { prepareReply } from "../drafts/send";
 
 /** Confirms that the server has stored a reply for the time `at`. */
 export const announceScheduled = (at: number) =>

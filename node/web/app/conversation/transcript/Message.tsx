@@ -3,16 +3,7 @@ import { useMutation } from "@tanstack/react-query";
 import clsx from "clsx";
 import { Ban, BellRing, Check, CheckCheck, CircleAlert, Clock, EyeOff, Lock, Mail } from "lucide-react";
 import { type ReactNode, Suspense, use, useState } from "react";
-import {
-  discardMessage,
-  errorMessage,
-  retryMessage,
-  sendMessage,
-  type UnsentMessage,
-  useConversation,
-  useNames,
-  useSession,
-} from "@/data";
+import { errorMessage, useConversation, useNames, useSession } from "@/data";
 import { loadCatalog, t, withCatalogs } from "@/i18n";
 import { Isolated } from "@/navigation/Isolated";
 import { lazyPage } from "@/navigation/lazyPage";
@@ -29,8 +20,8 @@ import {
   usePrintJob,
 } from "@/ui";
 import { accessTo } from "../access";
-import { prepareReply } from "../drafts/send";
-import { attempt } from "../operations";
+import type { PendingText } from "../outbox/message";
+import { discardOutgoing, retryOutgoing, sendMessage } from "../outbox/send";
 import { Attachment } from "./Attachment";
 import { ChatContent, ChatFooter } from "./chat";
 import { excerptOf, isDelayed, isEcho, sentAt } from "./chat/model";
@@ -154,10 +145,7 @@ function Undelivered({ entry: { conversation, content }, reason }: { entry: Tran
   const session = useSession();
   const current = useConversation(conversation).data;
   const resend = useMutation({
-    mutationFn: async (body: UnsentMessage["body"]) => {
-      await prepareReply(conversation);
-      await sendMessage({ type: "message", conversation, body });
-    },
+    mutationFn: (body: PendingText["command"]["body"]) => sendMessage({ type: "message", conversation, body }),
   });
   const canResend = current && !current.merged_into && !current.spam && accessTo(current, session).canReply;
   return (
@@ -316,9 +304,9 @@ export function Message({ row, author, tone, customer, channel, receipt, isEmail
 }
 
 /** A message of the user's that the server has not stored yet, or has rejected. */
-export function PendingMessage({ message, startsGroup }: { message: UnsentMessage; startsGroup: boolean }) {
-  const { id, type, body, state, error } = message;
-  const retry = () => retryMessage(id, () => type === "message" && prepareReply(message.conversation));
+export function PendingMessage({ message, startsGroup }: { message: PendingText; startsGroup: boolean }) {
+  const { id, command, state, error } = message;
+  const { type, body } = command;
   const footer =
     state !== "failed" ? (
       <ReceiptMark receipt="queued" />
@@ -326,10 +314,10 @@ export function PendingMessage({ message, startsGroup }: { message: UnsentMessag
       <>
         <Failure>{t("conversation.notSent", { reason: errorMessage(error) })}</Failure>
         <div className={styles.status}>
-          <Button size="sm" variant="ghost" onPress={() => discardMessage(id)}>
+          <Button size="sm" variant="ghost" onPress={() => discardOutgoing(id)}>
             {t("conversation.discard")}
           </Button>
-          <Button size="sm" onPress={() => attempt(retry)}>
+          <Button size="sm" onPress={() => retryOutgoing(id)}>
             {t("common.retry")}
           </Button>
         </div>
@@ -339,7 +327,7 @@ export function PendingMessage({ message, startsGroup }: { message: UnsentMessag
     <Bubble
       tone={type === "message" ? "outgoing" : type}
       name={useSession().name}
-      at={message.at_ms}
+      at={message.queuedAt}
       startsGroup={startsGroup}
       footer={footer}
     >

@@ -2,10 +2,13 @@ import type { Conversation } from "@kaiwa/sdk";
 import { ArrowDown, ArrowUp } from "lucide-react";
 import { Suspense, useEffect, useEffectEvent, useMemo, useState } from "react";
 import { flushSync } from "react-dom";
+import { useShallow } from "zustand/react/shallow";
 import { customerName, keys, refresh, useSession, useTranscript, useTyping } from "@/data";
 import { t } from "@/i18n";
 import { lazyPage } from "@/navigation/lazyPage";
 import { Button, ErrorBoundary, ErrorState, PAPER_WIDTH_PX, PrintNote, SkeletonMessages, usePrintJob } from "@/ui";
+import { pendingTexts } from "../outbox/message";
+import { useOutbox } from "../outbox/store";
 import { isEcho } from "./chat/model";
 import { Entries } from "./Entries";
 import { PendingMessage } from "./Message";
@@ -27,7 +30,9 @@ function Typing({ conversation }: { conversation: Conversation }) {
 /** A conversation's live history. */
 export function Transcript({ conversation }: { conversation: Conversation }) {
   const id = conversation.conversation;
-  const { entries, unsent, isLoading, error, retry } = useTranscript(id);
+  const { entries, isLoading, error, retry } = useTranscript(id);
+  const outgoing = useOutbox(useShallow((all) => all.filter((item) => item.conversation === id)));
+  const unsent = pendingTexts(outgoing, entries);
   // No frame reports a conversation that was erased while the connection was down.
   const isRefused = Boolean(error);
   useEffect(() => {
@@ -119,7 +124,7 @@ export function Transcript({ conversation }: { conversation: Conversation }) {
               <PendingMessage
                 key={message.id}
                 message={message}
-                startsGroup={index === 0 && !(endsWithReply && message.type === "message")}
+                startsGroup={index === 0 && !(endsWithReply && message.mode === "reply")}
               />
             ))}
           {scheduled && !job && (

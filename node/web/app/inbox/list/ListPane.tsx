@@ -3,6 +3,7 @@ import clsx from "clsx";
 import { CheckCheck } from "lucide-react";
 import { Suspense } from "react";
 import { useCan } from "@/data";
+import { useOfflineStart } from "@/data/lastUser";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import { lazyPage } from "@/navigation/lazyPage";
@@ -37,6 +38,8 @@ interface ListPaneProps {
 /** A view's conversations, with filters, sorting and bulk actions. */
 export function ListPane({ view, overrides, current, onOverridesChange, onEditView }: ListPaneProps) {
   const filter = applyOverrides(view.filter, overrides);
+  // The notice of an offline start already gives the age of the rows.
+  const isCopy = useOfflineStart(Boolean);
   const { sort, order, ...conditions } = overrides;
   const isFiltered = Object.keys(conditions).length > 0;
   const listKey = hashKey([view.id, filter]);
@@ -146,7 +149,7 @@ export function ListPane({ view, overrides, current, onOverridesChange, onEditVi
           </div>
         </div>
       )}
-      {query.isError && rows.length > 0 && (
+      {query.isError && rows.length > 0 && !isCopy && (
         <Banner
           tone="warning"
           className={styles.banner}

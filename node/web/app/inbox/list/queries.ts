@@ -32,6 +32,10 @@ const paramsOf = (filter: Filter, limit: number, cursor = "", count = false) =>
 const headKey = (filter: Filter) => [...keys.lists, "inbox", filter];
 const tailKey = (filter: Filter) => [...keys.lists, "inbox-tail", filter];
 
+/** Returns the query key and data of a list that has exactly these rows. */
+export const firstPage = (filter: Filter, conversations: Conversation[]) =>
+  [headKey(filter), { conversations, limit: PAGE_SIZE } satisfies Head] as const;
+
 function headSource(filter: Filter, limit: number): WatchSource<Head> {
   const page = pageSource(paramsOf(filter, limit));
   const queryKey = headKey(filter);

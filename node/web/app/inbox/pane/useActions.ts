@@ -35,12 +35,12 @@ import {
   UsersRound,
 } from "lucide-react";
 import { accessTo, isInternal } from "@/conversation/access";
+import { claim } from "@/conversation/claim";
 import type { DialogName } from "@/conversation/dialogs/ConversationDialog";
 import { waitForSends } from "@/conversation/drafts/pending";
 import { setFollowing, useIsFollowing } from "@/conversation/following";
 import {
   attempt,
-  claim,
   downloadTranscript,
   finishWrapUp,
   resolve,

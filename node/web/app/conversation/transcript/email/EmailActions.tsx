@@ -6,10 +6,10 @@ import { api, errorMessage, unwrap, useCan, useConversation, useSession } from "
 import { t } from "@/i18n";
 import { Banner, Button, copyText, IconButton, Menu, MenuItem, MenuSeparator, MenuTrigger } from "@/ui";
 import { accessTo } from "../../access";
+import { prepareReply } from "../../claim";
 import { RedactDialog } from "../../dialogs/RedactDialog";
 import { composeEmail } from "../../drafts/compose";
 import type { EmailAction } from "../../drafts/drafts";
-import { prepareReply } from "../../drafts/send";
 import { downloadFile } from "../Attachment";
 import { NotRecallable } from "../NotRecallable";
 import { linkTo } from "../reveal";

@@ -1,11 +1,11 @@
 import type { Schemas } from "@kaiwa/sdk";
-import { getDrafts, updateDraft } from "@/conversation/drafts/drafts";
 import { queryClient } from "@/data";
-import { isSameAddress, type Recipient } from "./recipients";
+import { getDrafts, updateDraft } from "./drafts";
 
 /** Removes an address from the reply that is being written, because its grant has been revoked. */
 export function dropRecipient(conversation: string, address: string): void {
-  const without = <One extends Recipient>(list: One[]) => list.filter((one) => !isSameAddress(one.address, address));
+  const without = <One extends { address: string }>(list: One[]) =>
+    list.filter((one) => one.address.toLowerCase() !== address.toLowerCase());
   // Loading the defaults again could also change the other recipients while the user is writing.
   queryClient.setQueriesData<Schemas["EmailDraft"]>(
     { queryKey: ["email-draft"], predicate: ({ queryKey }) => String(queryKey[1]).startsWith(`${conversation} reply`) },

@@ -1,0 +1,46 @@
+import type { Conversation, ConversationUpdate } from "@kaiwa/sdk";
+import {
+  command,
+  conversationQuery,
+  getConversation,
+  getSession,
+  queryClient,
+  updateConversation,
+  useAgentState,
+} from "@/data";
+import { accessTo } from "./access";
+
+/** Live work needs a presence. Away provides one without attracting offers. */
+export async function ensurePresence(reason: string): Promise<void> {
+  if (useAgentState.getState().presence === "offline")
+    await command({ type: "sign_in", presence: { state: "away", reason } });
+}
+
+/** Makes the user the assignee. Throws `already_assigned` if a colleague took an unassigned conversation first. */
+export async function claim(current: Conversation, update?: ConversationUpdate): Promise<void> {
+  const { conversation, epoch } = current;
+  if (accessTo(current, getSession()).isOffered && epoch != null) {
+    await command({ type: "accept", conversation, epoch });
+    await queryClient.fetchQuery({ ...conversationQuery(conversation), staleTime: 0 });
+    return;
+  }
+  if (current.live) await ensurePresence("busy");
+  await updateConversation(conversation, { ...update, assignee: getSession().agent, if_unassigned: !current.assignee });
+}
+
+/** Replies that follow each other quickly wait for the same request, which keeps them in order. */
+const preparing = new Map<string, Promise<unknown>>();
+
+/** Opens a conversation and, if it is unassigned, assigns it to the user. Returns nothing if neither is needed. */
+export function prepareReply(id: string): Promise<unknown> | undefined {
+  const conversation = getConversation(id);
+  if (!conversation || preparing.has(id)) return preparing.get(id);
+  const { role, canClaim } = accessTo(conversation, getSession());
+  if (role || (!canClaim && conversation.status === "open")) return undefined;
+  const request = canClaim ? claim(conversation, { status: "open" }) : updateConversation(id, { status: "open" });
+  preparing.set(
+    id,
+    request.finally(() => preparing.delete(id)),
+  );
+  return preparing.get(id);
+}

@@ -169,3 +169,38 @@ test("a rule notifies the people whom an administrator chose", async ({ workspac
   await ui.bell.click();
   await expect(ui.notifications).toContainText(/New ticket#1 · Paula Marsh · RefundPlease take a look\./);
 });
+
+test("an offer is pushed only while no tab shows it", async ({ workspace, mia, open, pushUrl }) => {
+  await workspace.load(`
+    secret = [{ name = "vapid", value = "${Buffer.alloc(32, 7).toString("base64url")}" }]
+    [[channel]]
+    name = "push"
+    channel = "web_chat"
+    push = { key = "vapid", contact = "mailto:web@mugs.example", title = "Mugs", allowed_endpoints = ["${pushUrl}/notify/"] }`);
+  const service = new Api(() => pushUrl, "");
+  const { key } = await mia.post<{ key: string }>("/v1/me/push-key", {});
+  type Subscription = { endpoint: string; clientHash: string; keys: { p256dh: string; auth: string } };
+  const options = { userVisibleOnly: "true", applicationServerKey: key };
+  const { endpoint, clientHash, keys } = (await service.post<{ data: Subscription }>("/subscribe", options)).data;
+  await mia.post("/v1/me/push-devices", { name: "Phone", endpoint, ...keys });
+  const page = await open(mia);
+  const ui = agentControls(page);
+  await ui.button("Go online").first().click();
+
+  const marked = page.waitForResponse((response) => /"read"/.test(response.request().postData() ?? ""));
+  await workspace.chat("Ann Lee", "Do you ship to Norway?");
+  await marked;
+  await expect(ui.bell).toHaveAccessibleName("Notifications");
+  await ui.offers.getByRole("button", { name: "Accept" }).click();
+
+  await page.evaluate(() => Object.defineProperty(document, "hidden", { value: true }));
+  await workspace.chat("Bob Ray", "Where is my kettle?");
+  const pushed = await waitFor("the push message", async () => {
+    const { messages } = (await service.post<{ data: { messages: string[] } }>("/get-notifications", { clientHash }))
+      .data;
+    return messages.some((message) => message.includes("Bob Ray")) ? messages : undefined;
+  });
+  expect(pushed.map((message) => JSON.parse(message))).toMatchObject([
+    { title: "A conversation is waiting for you to accept it", body: "#2 · Bob Ray\nWhere is my kettle?" },
+  ]);
+});

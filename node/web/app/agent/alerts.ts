@@ -45,6 +45,12 @@ export async function enableAlerts(): Promise<void> {
   if (desktop && notificationPermission() === "default") await Notification.requestPermission();
 }
 
+/** Removes the push notifications with this tag from the device. */
+export async function closePushed(tag: string): Promise<void> {
+  const worker = await navigator.serviceWorker?.getRegistration();
+  for (const notification of (await worker?.getNotifications?.({ tag })) ?? []) notification.close();
+}
+
 /** Shows a browser notification unless the page has the focus. Tabs that use the same `tag` show only one. */
 export function notifyDesktop(
   title: string,

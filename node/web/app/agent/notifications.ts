@@ -75,10 +75,14 @@ export function watchNotifications(): () => void {
   return getConnection().watch("notifications", {}, ({ items }) => {
     const summary = items?.get("summary") as Summary | undefined;
     if (!summary) return;
+    // An offer has its own card. Its notification is pushed unless a tab says that the card is on the screen.
+    const offers = summary.unread.filter(({ kind }) => kind === "offer").map(({ id }) => id);
+    if (offers.length > 0 && !document.hidden) mark({ read: offers }).catch(warn);
+    const unread = summary.unread.filter(({ kind }) => kind !== "offer");
     const before = newest;
-    newest = Math.max(before ?? 0, ...summary.unread.map(({ id }) => id));
+    newest = Math.max(before ?? 0, ...unread.map(({ id }) => id));
     useUnread.setState(
-      summary.unread.filter(({ id }) => !read.has(id)),
+      unread.filter(({ id }) => !read.has(id)),
       true,
     );
     void queryClient.invalidateQueries(notificationsQuery);
@@ -86,7 +90,7 @@ export function watchNotifications(): () => void {
     if (before === undefined) saveLocale(summary.language).catch(warn);
     const isNew = ({ id }: Unread) => before !== undefined && id > before;
     for (const notification of summary.latest.filter(isNew).reverse()) notificationAdded.emit(notification);
-    const shown = summary.unread.filter(isNew).map(({ id }) => id);
+    const shown = unread.filter(isNew).map(({ id }) => id);
     // The server knows from their status that other users are looking.
     if (shown.length > 0 && !document.hidden && useAgentState.getState().presence === "offline")
       mark({ shown }).catch(warn);

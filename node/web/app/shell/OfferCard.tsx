@@ -1,6 +1,6 @@
 import { useQuery } from "@tanstack/react-query";
 import { Suspense, useEffect } from "react";
-import { notifyDesktop } from "@/agent/alerts";
+import { closePushed, notifyDesktop } from "@/agent/alerts";
 import { conversationQuery, customerName, getConnection, type Offer, serverNow, useCan, useNames } from "@/data";
 import { describePreview } from "@/data/callMarker";
 import { t } from "@/i18n";
@@ -56,6 +56,8 @@ export function OfferCard({ offer, isNext, isAnswering, onAnswer }: OfferCardPro
     });
     return () => notification?.close();
   }, [offer.conversation, isFetching, name, reason, question]);
+
+  useEffect(() => () => void closePushed(offer.conversation).catch(() => {}), [offer.conversation]);
 
   return (
     <article aria-label={name} className={styles.card}>

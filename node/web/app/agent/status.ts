@@ -1,6 +1,6 @@
 import type { Presence, Schemas } from "@kaiwa/sdk";
-import { command, errorMessage, useAgentState } from "@/data";
-import { isMessageKey, t } from "@/i18n";
+import { command, displayName, errorMessage, useAgentState } from "@/data";
+import { t } from "@/i18n";
 import { toast } from "@/ui";
 import { enableAlerts } from "./alerts";
 
@@ -20,8 +20,7 @@ export const statusId = (status: Status) => (status.state === "away" ? `away:${s
 /** Returns a status's name. The default statuses and the server's own reasons are translated. */
 export function statusName(status: Status): string {
   if (status.state !== "away" || !status.reason) return t(`agent.status.${status.state}`);
-  const key = `agent.reason.${status.reason.toLowerCase()}`;
-  return isMessageKey(key) ? t(key) : status.reason;
+  return displayName("agent_status", status.reason);
 }
 
 /** Changes the user's status, going online if necessary. A failure is shown as a toast. */

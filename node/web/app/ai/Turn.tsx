@@ -11,6 +11,7 @@ import {
   Wrench,
 } from "lucide-react";
 import type { ReactNode } from "react";
+import { displayName } from "@/data";
 import { t } from "@/i18n";
 import { Badge, formatNumber, humanize } from "@/ui";
 import styles from "./Ai.module.css";
@@ -128,7 +129,7 @@ function Item({
 function Step({ step }: { step: Schemas["AiStep"] }) {
   if (step.type === "tool") {
     return (
-      <Item icon={Wrench} title={humanize(step.call.tool)} end={<CallStatus call={step.call} />}>
+      <Item icon={Wrench} title={displayName("ai_tool", step.call.tool)} end={<CallStatus call={step.call} />}>
         <Arguments call={step.call} />
         <Raw label={t("ai.step.result")} text={step.call.result} />
       </Item>

@@ -4,9 +4,9 @@ import { ShieldQuestion } from "lucide-react";
 import { useState } from "react";
 import { Button as AriaButton } from "react-aria-components";
 import { accessTo } from "@/conversation/access";
-import { api, errorMessage, queryClient, unwrap, useSession, useTranscripts } from "@/data";
+import { api, displayName, errorMessage, queryClient, unwrap, useSession, useTranscripts } from "@/data";
 import { t } from "@/i18n";
-import { Banner, Button, Dialog, ErrorState, formatDateTime, humanize, Section, toast } from "@/ui";
+import { Banner, Button, Dialog, ErrorState, formatDateTime, Section, toast } from "@/ui";
 import styles from "./Ai.module.css";
 import { Arguments, CallStatus, Fold, OutcomeBadge, Reply, Steps, type Turn } from "./Turn";
 
@@ -29,7 +29,7 @@ function useTrace({ conversation, last_seq, with_bot }: Conversation) {
 function Approval({ conversation, action }: Props & { action: Schemas["AiAction"] }) {
   const { canUpdate, isOffered } = accessTo(conversation, useSession());
   const params = { path: { conversation: conversation.conversation } };
-  const name = humanize(action.call.tool);
+  const name = displayName("ai_tool", action.call.tool);
   const { mutate, isPending, variables } = useMutation({
     mutationFn: (approve: boolean) =>
       unwrap(
@@ -82,7 +82,7 @@ export function Approvals({ conversation }: Props) {
     if (status === "unknown")
       return (
         <Banner key={action.id} tone="warning">
-          {t("ai.approval.unknown", { name: humanize(tool) })}
+          {t("ai.approval.unknown", { name: displayName("ai_tool", tool) })}
         </Banner>
       );
     const isOpen = action.approval === "agent" && (status === "pending" || status === "running");
@@ -109,7 +109,7 @@ export function TraceSection({ conversation }: Props) {
           key={id}
           summary={
             <>
-              <span className={styles.grow}>{humanize(call.tool)}</span>
+              <span className={styles.grow}>{displayName("ai_tool", call.tool)}</span>
               <CallStatus call={call} />
             </>
           }

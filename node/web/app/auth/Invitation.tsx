@@ -12,7 +12,7 @@ function accept(body: Schemas["InvitationAcceptance"]) {
 
 export function Invitation({
   token,
-  details: { workspace, email, name },
+  details: { workspace, workspace_display_name, email, name },
 }: {
   token: string;
   details: Schemas["InvitationDetails"];
@@ -22,7 +22,10 @@ export function Invitation({
     return accept({ token, password: field("password") });
   };
   return (
-    <AuthCard title={t("auth.join", { workspace })} description={t("auth.joinHint", { name })}>
+    <AuthCard
+      title={t("auth.join", { workspace: workspace_display_name ?? workspace })}
+      description={t("auth.joinHint", { name })}
+    >
       <AuthForm submitLabel={t("auth.createAccount")} onSubmit={join}>
         <EmailField value={email ?? ""} isReadOnly />
         <NewPasswordField />

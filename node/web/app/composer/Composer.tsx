@@ -9,7 +9,7 @@ import { MODES, type Mode, setMode, useDraftStates } from "@/conversation/drafts
 import { stageFiles } from "@/conversation/drafts/files";
 import { attempt } from "@/conversation/operations";
 import { hasLeftChat, useChannelAccounts, useEmailedFrom } from "@/conversation/queries";
-import { customerName, nextStep, serverNow, useSession } from "@/data";
+import { customerName, nextStep, serverNow, useNames, useSession } from "@/data";
 import { t, withCatalogs } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import { lazyPage } from "@/navigation/lazyPage";
@@ -123,10 +123,12 @@ export function Composer({
   const replyObstacle = obstacleTo("reply", conversation, access);
   const templates = useTemplates(isMessaging && !conversation.live && !replyObstacle && conversation);
   const [isChoosingTemplate, setChoosingTemplate] = useState(false);
+  const { assigneeName } = useNames();
   const chooseTemplate = () => setChoosingTemplate(true);
   const replyWindow =
     mode === "reply" && !replyObstacle ? windowNotice(conversation, templates.isSupported) : undefined;
-  const obstacle = replyWindow?.isClosed ? replyWindow.text : obstacleTo(mode, conversation, access);
+  const named = { ...conversation, assignee_name: assigneeName(conversation) };
+  const obstacle = replyWindow?.isClosed ? replyWindow.text : obstacleTo(mode, named, access);
 
   function write(next: Mode) {
     wantsFocus.current = true;
@@ -200,7 +202,7 @@ export function Composer({
             );
           })}
         </TabList>
-        {!obstacle && <span className="truncate">{hintFor(mode, conversation, access, isEmail, emailedFrom)}</span>}
+        {!obstacle && <span className="truncate">{hintFor(mode, named, access, isEmail, emailedFrom)}</span>}
         {(access.canUpdate || access.canClaim) && <BesideTabs>{actions}</BesideTabs>}
       </div>
       <TabPanel key={mode} id={mode}>

@@ -8,7 +8,7 @@ import { type Mode, updateDraft } from "@/conversation/drafts/drafts";
 import { cannedAttachment } from "@/conversation/drafts/files";
 import { agentItem } from "@/conversation/pickers";
 import { useQueueResources } from "@/conversation/queries";
-import { queryClient, useCan, useDirectory, usePresence, useSession } from "@/data";
+import { displayName, queryClient, useCan, useDirectory, usePresence, useSession } from "@/data";
 import { t } from "@/i18n";
 import { Isolated } from "@/navigation/Isolated";
 import { Badge, type OptionItem } from "@/ui";
@@ -80,7 +80,12 @@ export function useSuggestions(
     const has = (text: string) => text.toLowerCase().includes(query);
     const all = [
       ...personal.map((saved) => ({ ...saved, isPersonal: true })),
-      ...shared.map(({ name, resource }) => ({ id: `shared ${name}`, name, response: resource, isPersonal: false })),
+      ...shared.map(({ name, resource }) => ({
+        id: `shared ${name}`,
+        name: displayName("canned_response", name),
+        response: resource,
+        isPersonal: false,
+      })),
       // Without a draft, as in an edit of a sent message, nothing can be attached.
     ].filter(({ response }) => id || !response.files?.length);
     const matches = new Set([

@@ -1,6 +1,6 @@
 import { use } from "react";
 import { useChannelAccounts } from "@/conversation/queries";
-import { useDirectory, useResources } from "@/data";
+import { displayName, namedChoices, useDirectory, useResources } from "@/data";
 import { isMessageKey, loadCatalog, t } from "@/i18n";
 import {
   ChannelIcon,
@@ -45,7 +45,8 @@ export function useFields(usage?: Usage): FieldDefinition[] {
   const accounts = useChannelAccounts().data ?? [];
   const tags = useResources("tag").data ?? [];
   const isSegment = usage === "segment";
-  const customFields = useResources(isSegment ? "customer_field" : "conversation_field").data ?? [];
+  const fieldKind = isSegment ? "customer_field" : "conversation_field";
+  const customFields = useResources(fieldKind).data ?? [];
 
   const named = ({ name }: { name: string }) => ({ id: name, label: name });
   const channels = new Set(["web_chat", "email", "voice", "voicemail", ...accounts.map(({ channel }) => channel)]);
@@ -75,7 +76,7 @@ export function useFields(usage?: Usage): FieldDefinition[] {
           leading: <PriorityIcon priority={priority} />,
         })),
       },
-      { id: "tag", label: t("inbox.filter.tag"), operators: OPTIONAL, choices: tags.map(named) },
+      { id: "tag", label: t("inbox.filter.tag"), operators: OPTIONAL, choices: namedChoices("tag", tags) },
       {
         id: "status",
         label: t("inbox.filter.status"),
@@ -95,7 +96,7 @@ export function useFields(usage?: Usage): FieldDefinition[] {
         label: t("inbox.filter.team"),
         operators: OPTIONAL,
         usages: AFTER_ROUTING,
-        choices: teams.map(named),
+        choices: namedChoices("team", teams),
       },
       {
         id: "assignee",
@@ -111,7 +112,10 @@ export function useFields(usage?: Usage): FieldDefinition[] {
         id: "attribute.mailbox",
         label: t("conditions.field.mailbox"),
         operators: EQUALITY,
-        choices: accounts.filter(({ email }) => email).map(named),
+        choices: namedChoices(
+          "channel",
+          accounts.filter(({ email }) => email),
+        ),
       },
       {
         id: "sla",
@@ -160,7 +164,7 @@ export function useFields(usage?: Usage): FieldDefinition[] {
     ...section(
       t("conditions.section.custom"),
       customFields.map(({ name, resource: { type, choices } }) => {
-        const field = { id: `field.${name}`, label: humanize(name), operators: OPTIONAL };
+        const field = { id: `field.${name}`, label: displayName(fieldKind, name), operators: OPTIONAL };
         if (type === "bool")
           return {
             ...field,

@@ -3,7 +3,7 @@ import { useInfiniteQuery } from "@tanstack/react-query";
 import { MessagesSquare } from "lucide-react";
 import { useRef } from "react";
 import { Link } from "react-aria-components";
-import { api, customerName, keys, refresh, unwrap, useWatch } from "@/data";
+import { api, customerName, displayName, keys, refresh, unwrap, useNames, useWatch } from "@/data";
 import { describePreview } from "@/data/callMarker";
 import { locale, t } from "@/i18n";
 import {
@@ -92,14 +92,15 @@ export function Timeline({ of }: { of: { customer: string } | { company: string 
 }
 
 function Item({ conversation, showsName }: { conversation: Conversation; showsName: boolean }) {
-  const { number, channel, subject, preview, status, assignee_name, tags } = conversation;
+  const { number, channel, subject, preview, status, tags } = conversation;
+  const assignee = useNames().assigneeName(conversation);
   // The server summarizes only the conversations that the user may read regardless of whom they are serving.
   const isRestricted = conversation.unread == null;
   const facts = [
     `#${number}`,
     showsName && customerName(conversation),
     channelLabel(channel),
-    assignee_name && t("directory.timeline.assignee", { name: assignee_name }),
+    assignee && t("directory.timeline.assignee", { name: assignee }),
   ];
   return (
     <li>
@@ -120,7 +121,7 @@ function Item({ conversation, showsName }: { conversation: Conversation; showsNa
         <span className={styles.facts}>
           {facts.filter(Boolean).join(" · ")}
           {tags?.map((tag) => (
-            <Tag key={tag}>{tag}</Tag>
+            <Tag key={tag}>{displayName("tag", tag)}</Tag>
           ))}
           <RelativeTime at={conversation.started_at_ms} />
         </span>

@@ -1,7 +1,6 @@
 import type { Schemas } from "@kaiwa/sdk";
-import { customerName } from "@/data";
-import { isMessageKey, t } from "@/i18n";
-import { humanize } from "@/ui";
+import { customerName, displayName } from "@/data";
+import { t } from "@/i18n";
 import type { Contact } from "./queries";
 
 export const PHONE_CHANNELS = ["sms", "voice", "whatsapp"];
@@ -45,8 +44,7 @@ export function contactDetail(contact: Contact): string {
 }
 
 export function fieldLabel(name: string): string {
-  const key = `contacts.field.${name}`;
-  return isMessageKey(key) ? t(key) : humanize(name);
+  return displayName("customer_field", name);
 }
 
 export function fieldText(value: Schemas["Attribute"] | null | undefined): string {

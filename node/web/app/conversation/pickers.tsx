@@ -2,7 +2,17 @@ import type { Presence, Schemas } from "@kaiwa/sdk";
 import { CalendarClock, UserRoundX } from "lucide-react";
 import { type ReactNode, useState } from "react";
 import { STATUS_DOTS, statusName, statusOf } from "@/agent/status";
-import { errorMessage, nextStep, useCan, useDirectory, usePresence, useResources, useSession } from "@/data";
+import {
+  errorMessage,
+  labelOf,
+  namedChoices,
+  nextStep,
+  useCan,
+  useDirectory,
+  usePresence,
+  useResources,
+  useSession,
+} from "@/data";
 import { locale, t } from "@/i18n";
 import {
   Avatar,
@@ -79,23 +89,22 @@ export function TagPicker({
   onToggle,
   ...props
 }: TriggerProps & { value: readonly string[]; onToggle: (tag: string, isSelected: boolean) => void }) {
+  useDirectory();
   const { data = [], error } = useResources("tag");
   const active = new Map(
     data.filter(({ resource }) => !resource.archived).map(({ name, resource }) => [name, resource]),
   );
-  const items = [...new Set([...active.keys(), ...value])].map((id) => ({
-    id,
-    label: id,
-    description: active.get(id)?.description,
+  const items = namedChoices("tag", [...new Set([...active.keys(), ...value])]).map((choice) => ({
+    ...choice,
+    description: active.get(choice.id)?.description,
   }));
   const canCreate = useCan("content:write");
   const next = canCreate ? t("conversation.typeTag") : nextStep("content:write");
   const whyEmpty = error ? errorMessage(error) : t("conversation.noTags", { next });
-  async function create(name: string) {
-    if (data.some((tag) => tag.name === name)) return toast.error(t("errors.unknown_tag"));
-    const { changeResources } = await import("@/forms/resources");
-    await changeResources([{ kind: "tag", name, resource: {}, expected_version: 0 }]);
-    onToggle(name, true);
+  async function create(text: string) {
+    if (data.some((tag) => labelOf("tag", tag) === text)) return toast.error(t("errors.unknown_tag"));
+    const { createTag } = await import("@/forms/naming");
+    onToggle(await createTag(text, data), true);
   }
   return (
     <Picker

@@ -16,6 +16,8 @@ export {
   useConversation,
   useConversationByNumber,
 } from "./conversations";
+export { defaultName, namingKind } from "./defaultName";
+export { displayName, labelOf, type Named, namedChoices } from "./displayNames";
 export { errorMessage } from "./errors";
 export { nextStep, useAdministrators } from "./help";
 export { useOfflineStart } from "./lastUser";

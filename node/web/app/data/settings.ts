@@ -1,8 +1,9 @@
-import { ApiError, type Schemas, unwrap, type WatchItems } from "@kaiwa/sdk";
+import { ApiError, type Conversation, type Schemas, unwrap, type WatchItems } from "@kaiwa/sdk";
 import { partialMatchKey, type Query, queryOptions, useQuery } from "@tanstack/react-query";
 import { t } from "@/i18n";
 import { api } from "./client";
 import { getConnection } from "./connection";
+import { displayName } from "./displayNames";
 import { keys, queryClient, refresh, STALE_MS, whenVisible } from "./queries";
 
 const isConfiguration = ({ queryKey }: Query) =>
@@ -84,8 +85,12 @@ function indexNames(directory?: Schemas["DirectoryNames"]) {
   const agents = new Map(directory?.agents.map((member) => [member.agent, member]));
   const queues = new Map(directory?.queues.map(({ queue, name }) => [queue, name]));
   return {
+    displayName,
     member: (id?: string | null) => agents.get(id ?? ""),
     agentName: (id?: string | null): string => agents.get(id ?? "")?.name ?? t("agent.unknownAgent"),
+    /** The server sends a bot's permanent name. */
+    assigneeName: ({ assignee, assignee_name }: Pick<Conversation, "assignee" | "assignee_name">) =>
+      assignee_name && (agents.get(assignee ?? "")?.name ?? assignee_name),
     queueName: (id?: string | null): string => queues.get(id ?? "") ?? t("agent.unknownQueue"),
   };
 }
@@ -93,7 +98,7 @@ function indexNames(directory?: Schemas["DirectoryNames"]) {
 /** Every message looks up names, so all components share one index. */
 let indexed = { directory: undefined as Schemas["DirectoryNames"] | undefined, names: indexNames() };
 
-/** Returns functions that find or name an agent or a queue in constant time. An unknown ID gets a generic name. */
+/** Returns functions that find or name an agent, a queue or a setting in constant time. An unknown ID gets a generic name. */
 export function useNames() {
   const directory = useDirectory().data;
   if (indexed.directory !== directory) indexed = { directory, names: indexNames(directory) };

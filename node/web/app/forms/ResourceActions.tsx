@@ -2,18 +2,28 @@ import { useQuery } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
 import { Copy, Ellipsis, Trash2 } from "lucide-react";
 import { type ReactNode, useState } from "react";
-import { errorMessage, keys } from "@/data";
+import { defaultName, displayName, errorMessage, getSession, keys, labelOf, useCan } from "@/data";
 import { t } from "@/i18n";
 import { usePageLocation } from "@/navigation/location";
 import { NotFoundPage } from "@/navigation/StatusPages";
 import { Button, EmptyState, formatDateTime, IconButton, Menu, MenuItem, MenuTrigger, toast } from "@/ui";
 import { DeleteDialog } from "./DeleteDialog";
-import { type Describe, Diff } from "./Diff";
+import { type Describe, Diff, useDescribe } from "./Diff";
 import { History, useAuthorName } from "./History";
 import { Hint, Loaded } from "./layout";
+import { displayNameKey, renaming } from "./naming";
 import { useCanWrite } from "./permissions";
-import { changeResources, fetchVersions, type Item, type Kind, type Resource } from "./resources";
+import {
+  changeResources,
+  fetchVersions,
+  type Item,
+  type Kind,
+  type Resource,
+  type ResourceChange,
+  type ResourceVersion,
+} from "./resources";
 import { type Confirmation, useConfirm } from "./useConfirm";
+import { isEqual } from "./values";
 
 /** What the history, the menu and the editor of a resource share. */
 export interface ResourceOptions<K extends Kind> {
@@ -34,16 +44,40 @@ const showError = (error: unknown) => toast.error(errorMessage(error));
 
 function useRestore<K extends Kind>({ kind, confirm, review }: ResourceOptions<K>, name: string, saved?: Item<K>) {
   const [dialog, ask] = useConfirm();
-  async function restore(earlier: Resource<K>): Promise<boolean> {
+  async function restore(earlier: Resource<K>, names: ResourceChange[] = []): Promise<boolean> {
     const question = await confirm?.(earlier, saved, name);
     if (question && !(await ask(question))) return false;
     const resource = review ? await review(earlier, name) : earlier;
     if (!resource) return false;
-    await changeResources([{ kind, name, resource, expected_version: saved?.version ?? 0 }], t("settings.restored"));
+    await changeResources(
+      [{ kind, name, resource, expected_version: saved?.version ?? 0 }, ...names],
+      t("settings.restored"),
+    );
     toast.success(t("settings.restored"));
     return true;
   }
   return { dialog, restore, canRestore: useCanWrite(kind, saved?.resource) && isRestorable(kind) };
+}
+
+/** A resource and its display name after a change to either. */
+type NamedVersion<K extends Kind> = ResourceVersion<K> & { label: string };
+
+/** Returns the versions of a resource and of its display name as one history, newest first. They share a counter. */
+async function fetchHistory<K extends Kind>(kind: K, name: string): Promise<NamedVersion<K>[]> {
+  const canReadNames = getSession().permissions.includes("settings:read");
+  const [versions, names] = await Promise.all([
+    fetchVersions(kind, name),
+    canReadNames ? fetchVersions("display_name", displayNameKey(kind, name)) : [],
+  ]);
+  const changes = new Map([...names, ...versions].map((change) => [change.version, change]));
+  return [...changes.values()]
+    .sort((a, b) => b.version - a.version)
+    .flatMap((change) => {
+      const isInEffect = ({ version }: { version: number }) => version <= change.version;
+      const stored = versions.find(isInEffect);
+      const label = names.find(isInEffect)?.resource?.text ?? defaultName(kind, name);
+      return stored ? [{ ...change, resource: stored.resource, label }] : [];
+    });
 }
 
 export function ResourceHistory<K extends Kind>(
@@ -51,22 +85,42 @@ export function ResourceHistory<K extends Kind>(
 ) {
   const { kind, saved, describe, onReverted } = props;
   const { dialog, restore, canRestore } = useRestore(props, saved.name, saved);
+  const canWrite = useCanWrite(kind, saved.resource);
+  const canReadNames = useCan("settings:read");
+  const generic = useDescribe();
+  const describeNamed = (version: NamedVersion<K>, withName: boolean): [string, string][] => [
+    ...(withName ? [[t("common.name"), version.label] as [string, string]] : []),
+    ...(version.resource ? (describe ?? generic)(version.resource) : []),
+  ];
+  const namesOf = ({ label }: NamedVersion<K>) =>
+    canReadNames && label !== labelOf(kind, saved) ? [renaming(kind, saved.name, label)] : [];
+  const differsOnlyInName = (version: NamedVersion<K>) =>
+    namesOf(version).length > 0 && isEqual(version.resource, saved.resource);
+  async function revert(version: NamedVersion<K>) {
+    if (differsOnlyInName(version)) {
+      await changeResources(namesOf(version), t("settings.restored"));
+      toast.success(t("settings.restored"));
+    } else if (!version.resource || !(await restore(version.resource, namesOf(version)))) return;
+    onReverted?.();
+  }
   return (
     <>
       <History
-        queryKey={versionsKey(kind, saved.name)}
-        load={() => fetchVersions(kind, saved.name)}
-        renderChanges={({ resource }, previous) =>
-          resource ? (
-            <Diff before={previous?.resource} after={resource} describe={describe} />
+        queryKey={[...versionsKey(kind, saved.name), "named"]}
+        load={() => fetchHistory(kind, saved.name)}
+        renderChanges={(version, previous) =>
+          version.resource ? (
+            <Diff
+              before={previous?.resource ? previous : undefined}
+              after={version}
+              describe={(one) => describeNamed(one, Boolean(previous?.resource))}
+            />
           ) : (
             <Hint>{t("settings.history.deleted")}</Hint>
           )
         }
-        canRevert={({ resource }) => canRestore && resource !== null}
-        onRevert={async ({ resource }) => {
-          if (resource && (await restore(resource))) onReverted?.();
-        }}
+        canRevert={(version) => (canRestore && version.resource !== null) || (canWrite && differsOnlyInName(version))}
+        onRevert={revert}
       />
       {dialog}
     </>
@@ -141,7 +195,7 @@ export function DeletedResource<K extends Kind>(props: ResourceOptions<K> & { na
           <>
             <EmptyState
               icon={Trash2}
-              title={t("settings.deleted", { name })}
+              title={t("settings.deleted", { name: displayName(kind, name) })}
               description={`${authorName(deletion.by)} · ${formatDateTime(deletion.at_ms)}`}
               action={
                 canRestore && (

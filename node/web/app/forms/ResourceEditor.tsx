@@ -1,12 +1,14 @@
 import { useNavigate } from "@tanstack/react-router";
 import { type ReactNode, useRef, useState } from "react";
+import { displayName, labelOf, useDirectory } from "@/data";
 import { t } from "@/i18n";
 import { editPath, usePageLocation } from "@/navigation/location";
 import { Badge, TextField } from "@/ui";
 import { Loaded, SettingsPage } from "./layout";
+import { DISPLAY_NAME_MAX, deriveName, displayNameError, isNotEnabled, naming, renaming } from "./naming";
 import { useCanWrite } from "./permissions";
 import { DeletedResource, ResourceHistory, ResourceMenu, type ResourceOptions } from "./ResourceActions";
-import { type Item, type Kind, type Resource, useResourceList } from "./resources";
+import { changeResources, type Item, type Kind, type Resource, useResourceList } from "./resources";
 import { SecretsContext, type StagedSecrets } from "./SecretField";
 import { SettingsForm } from "./SettingsForm";
 import { saveResource } from "./saveResource";
@@ -14,14 +16,13 @@ import type { Scope } from "./scope";
 import { startersOf } from "./starters";
 import { useConfirm } from "./useConfirm";
 import { type FormOptions, type FormState, useForm } from "./useForm";
-import { uniqueName } from "./values";
-
-const NAME_MAX_BYTES = 64;
+import { isEqual, uniqueName } from "./values";
 
 export interface EditorProps<K extends Kind> {
   form: FormState<Resource<K>>;
+  /** The permanent name. For a new resource, it follows what is typed. */
   name: string;
-  /** The field for a new resource's name. */
+  /** The field for the name that people see. */
   nameField: ReactNode;
   /** `undefined` for a new resource. */
   saved: Item<K> | undefined;
@@ -39,7 +40,8 @@ export interface ResourceEditorProps<K extends Kind> extends ResourceOptions<K> 
   titleOf?: (resource: Resource<K>) => string | undefined;
   /** Names a new resource whose title is unsuitable for that. */
   generateName?: () => string;
-  validateName?: (name: string) => string | false;
+  /** Permanent names that a new resource cannot have. */
+  reservedNames?: string[];
   validate?: FormOptions<Resource<K>>["validate"];
   afterSave?: (name: string, value: Resource<K>) => Promise<unknown>;
   /** Opens a created resource instead of the list. */
@@ -61,7 +63,7 @@ export function ResourceEditor<K extends Kind>(props: ResourceEditorProps<K>) {
   const saved = query.data?.find((item) => item.name === name);
   if (query.data && (saved || !name)) return <Editor<K> {...props} items={query.data} saved={saved} />;
   return (
-    <SettingsPage title={name ?? newLabel} back={base}>
+    <SettingsPage title={name ? displayName(kind, name) : newLabel} back={base}>
       <Loaded query={query}>{() => name && <DeletedResource<K> {...props} name={name} />}</Loaded>
     </SettingsPage>
   );
@@ -71,6 +73,7 @@ function Editor<K extends Kind>(props: ResourceEditorProps<K> & { items: Item<K>
   const { kind, items, saved, initial, titleOf } = props;
   const { base, search } = usePageLocation();
   const navigate = useNavigate();
+  useDirectory();
   const canEdit = useCanWrite(kind, saved?.resource);
   const [dialog, ask] = useConfirm();
   const [secrets] = useState<StagedSecrets>(() => new Map());
@@ -84,27 +87,49 @@ function Editor<K extends Kind>(props: ResourceEditorProps<K> & { items: Item<K>
     return (original?.resource ?? { ...blank, ...starter?.resource }) as Resource<K>;
   });
 
+  const label = saved && labelOf(kind, saved);
+  const others = items.filter(({ name }) => name !== (saved?.name ?? createdName.current));
+  const taken = [...others.map(({ name }) => name), ...(props.reservedNames ?? [])];
+  const isUnchanged = (resource: Resource<K>) => Boolean(saved) && isEqual(resource, saved?.resource);
+
+  function nameFor(text: string, resource: Resource<K>): string {
+    if (saved) return saved.name;
+    if (text) return deriveName(kind, text, taken);
+    return titleOf ? uniqueName(props.generateName?.() ?? titleOf(resource) ?? kind, taken) : "";
+  }
+
   const draft = useForm({
-    saved: { name: saved?.name ?? suggestedName, resource: saved?.resource ?? defaults },
+    saved: { name: label ?? suggestedName, resource: saved?.resource ?? defaults },
     canEdit,
     isNew: !saved,
     validate: ({ name, resource }) => ({
-      "/name": new Blob([name]).size > NAME_MAX_BYTES ? t("settings.nameTooLong") : props.validateName?.(name),
+      "/name": !titleOf && name !== label && displayNameError(kind, name, others),
       ...Object.fromEntries(
-        Object.entries(props.validate?.(resource) ?? {}).map(([pointer, message]) => [`/resource${pointer}`, message]),
+        Object.entries((!isUnchanged(resource) && props.validate?.(resource)) || {}).map(([pointer, message]) => [
+          `/resource${pointer}`,
+          message,
+        ]),
       ),
     }),
     async save({ name: typedName, resource }) {
-      const taken = items.map(({ name }) => name);
-      const name =
-        saved?.name ?? (typedName.trim() || uniqueName(props.generateName?.() ?? titleOf?.(resource) ?? kind, taken));
+      const text = typedName.trim();
+      const name = nameFor(text, resource);
+      let names = saved && text !== label ? [renaming(kind, name, text)] : [];
+      // A rename alone must not save the resource again: that would need a credential's value, and may restart its work.
+      if (names.length && isUnchanged(resource)) return changeResources(names);
+      if (!saved && !titleOf) names = await naming(kind, name, text);
       const question = await props.confirm?.(resource, saved, name);
       if (question && !(await ask(question))) return false;
       const reviewed = props.review ? await props.review(resource, name) : resource;
       if (!reviewed) return false;
       // If `afterSave` failed for a new resource, the next attempt finds that it exists.
       const current = saved ?? items.find((item) => item.name === name && name === createdName.current);
-      await saveResource({ kind, name, resource: reviewed, expected_version: current?.version ?? 0 }, secrets);
+      const change = { kind, name, resource: reviewed, expected_version: current?.version ?? 0 };
+      await saveResource(change, secrets, names).catch((error) => {
+        // During an upgrade from 1.0, an item that is named as typed can do without its display name.
+        if (saved || text !== name || !names.length || !isNotEnabled(error)) throw error;
+        return saveResource(change, secrets);
+      });
       createdName.current = name;
       await props.afterSave?.(name, resource);
       return true;
@@ -117,21 +142,25 @@ function Editor<K extends Kind>(props: ResourceEditorProps<K> & { items: Item<K>
     },
   });
 
+  const name = nameFor(draft.value.name.trim(), draft.value.resource);
+  const idHint = name && name !== draft.value.name.trim() && t("settings.nameId", { name });
+  const nameHint = [props.nameHint, idHint].filter(Boolean).join(" ") || undefined;
   const nameField = (
     <TextField
       label={props.nameLabel ?? t("common.name")}
-      description={props.nameHint}
+      description={nameHint}
       autoComplete="off"
       autoFocus={!saved}
       isRequired
+      maxLength={DISPLAY_NAME_MAX}
       {...draft.text("name")}
       onChange={draft.at("name").set}
-      isReadOnly={Boolean(saved) || !canEdit}
+      isReadOnly={!canEdit}
     />
   );
   const form = { ...draft, ...(draft.at("resource") as unknown as Scope<Resource<K>>) };
-  const editor: EditorProps<K> = { form, name: draft.value.name, nameField, saved };
-  const title = saved ? titleOf?.(saved.resource) || saved.name : props.newLabel;
+  const editor: EditorProps<K> = { form, name, nameField, saved };
+  const title = saved ? titleOf?.(saved.resource) || labelOf(kind, saved) : props.newLabel;
   const actions = saved && (
     <>
       {!canEdit && <Badge>{t("settings.readOnly")}</Badge>}

@@ -1,7 +1,7 @@
 import { Plus } from "lucide-react";
 import type { ReactNode } from "react";
-import { useAdministrators } from "@/data";
-import { t } from "@/i18n";
+import { labelOf, useAdministrators, useDirectory } from "@/data";
+import { locale, t } from "@/i18n";
 import { editPath, usePageLocation } from "@/navigation/location";
 import { EmptyState, LinkButton, RelativeTime } from "@/ui";
 import { type Column, Excerpt, ItemTable } from "./ItemTable";
@@ -42,11 +42,14 @@ function Starters<K extends Kind>(props: Pick<ResourceListProps<K>, "kind" | "ti
 }
 
 export function ResourceList<K extends Kind>(props: ResourceListProps<K>) {
-  const { kind, newLabel, titleOf, columns = [], filter = () => true, sort = () => 0 } = props;
+  const { kind, newLabel, titleOf, columns = [], filter = () => true, sort } = props;
   const { base, title, icon } = usePageLocation();
   const canWrite = useCanWrite(kind);
   const query = useResourceList(kind);
   const names = useAdministrators();
+  useDirectory();
+  const nameOf = (item: Item<K>) => titleOf?.(item.resource) || labelOf(kind, item);
+  const byName = (a: Item<K>, b: Item<K>) => (titleOf ? 0 : nameOf(a).localeCompare(nameOf(b), locale));
   const empty = emptyTextsOf(kind);
   const actions = (
     <>
@@ -65,10 +68,10 @@ export function ResourceList<K extends Kind>(props: ResourceListProps<K>) {
         {(items) => (
           <ItemTable
             label={title}
-            items={items.filter(filter).sort(sort)}
+            items={items.filter(filter).sort(sort ?? byName)}
             rowKey={({ name }) => name}
             href={({ name }) => editPath(base, name)}
-            searchText={({ name, resource }) => `${name} ${JSON.stringify(Object.values(resource))}`}
+            searchText={(item) => `${nameOf(item)} ${item.name} ${JSON.stringify(Object.values(item.resource))}`}
             empty={
               <EmptyState
                 icon={icon}
@@ -78,7 +81,7 @@ export function ResourceList<K extends Kind>(props: ResourceListProps<K>) {
               />
             }
             columns={[
-              { label: props.nameLabel ?? t("common.name"), cell: (item) => titleOf?.(item.resource) || item.name },
+              { label: props.nameLabel ?? t("common.name"), cell: nameOf },
               ...columns,
               {
                 label: t("settings.updated"),

@@ -1,5 +1,6 @@
 import { KeyRound } from "lucide-react";
 import { createContext, use, useState } from "react";
+import { labelOf, namedChoices } from "@/data";
 import { t } from "@/i18n";
 import { Button, CopyButton, IconButton, Picker, TextField } from "@/ui";
 import styles from "./Fields.module.css";
@@ -42,7 +43,13 @@ export function SecretField({ generate, isRequired, ...props }: SecretFieldProps
           aria-label={label}
           type={isRevealed ? "text" : "password"}
           autoComplete="new-password"
-          placeholder={storedName ? t("settings.secret.stored", { name: storedName }) : props.placeholder}
+          placeholder={
+            storedName
+              ? t("settings.secret.stored", {
+                  name: labelOf("secret", stored.find(({ name }) => name === storedName) ?? { name: storedName }),
+                })
+              : props.placeholder
+          }
           isDisabled={isDisabled}
           isRequired={isRequired && !storedName}
           className={styles.grow}
@@ -72,10 +79,7 @@ export function SecretField({ generate, isRequired, ...props }: SecretFieldProps
         {stored.length > 0 && !isDisabled && (
           <Picker
             label={t("settings.secret.choose")}
-            items={[
-              { id: "secret:none", label: t("common.none") },
-              ...stored.map(({ name }) => ({ id: name, label: name })),
-            ]}
+            items={[{ id: "secret:none", label: t("common.none") }, ...namedChoices("secret", stored)]}
             selected={value && !typed ? [value] : []}
             onSelect={(id) => onChange(stored.find(({ name }) => name === id)?.name)}
           >

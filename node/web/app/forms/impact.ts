@@ -1,6 +1,6 @@
 /** Counts what a deletion affects. The server has the last word: it refuses to delete anything that is in use. */
 import type { Permission, paths, Schemas } from "@kaiwa/sdk";
-import { api, apiFetch, getSession, unwrap } from "@/data";
+import { api, apiFetch, displayName, getSession, unwrap } from "@/data";
 import { type MessageKey, t } from "@/i18n";
 import { channelLabel } from "@/ui";
 import { fetchDependents, pathOf, type Target } from "./dependents";
@@ -138,7 +138,9 @@ async function dependents(target: Target): Promise<Impact[]> {
   const all = await fetchDependents(target);
   return [...new Set(all.map(({ kind }) => kind))].flatMap((kind) => {
     const users = all.filter((user) => user.kind === kind);
-    const names = users.map(({ title, name }) => title || name || "…");
+    const names = users.map(
+      ({ title, name, id }) => title || (id || kind === "routing_rule" ? name : displayName(kind, name)) || "…",
+    );
     return usedBy(kind as UserKind, names).map((line) => ({ ...line, paths: users.map(pathOf) }));
   });
 }

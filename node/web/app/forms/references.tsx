@@ -1,10 +1,9 @@
-import { useDirectory, useResources, useSession } from "@/data";
+import { namedChoices, useDirectory, useResources, useSession } from "@/data";
 import { Avatar } from "@/ui";
 import { ChoiceField, ChoicesField, type ManyProps, type OneProps } from "./ChoiceField";
 import { type Kind, useResourceList } from "./resources";
 
-const byName = (items: readonly { name: string }[] = []) => items.map(({ name }) => ({ id: name, label: name }));
-const useTeams = () => byName(useDirectory().data?.teams);
+const useTeams = () => namedChoices("team", useDirectory().data?.teams);
 const useQueues = () => useDirectory().data?.queues.map(({ queue, name }) => ({ id: queue, label: name })) ?? [];
 
 function useAgents() {
@@ -29,11 +28,12 @@ export function QueuesField(props: ManyProps) {
 }
 
 export function TagsField(props: ManyProps & { allowsCustom?: boolean }) {
+  useDirectory();
   const tags = useResources("tag").data?.filter(({ resource }) => !resource.archived);
-  return <ChoicesField {...props} items={byName(tags)} />;
+  return <ChoicesField {...props} items={namedChoices("tag", tags)} />;
 }
 
 /** Chooses a resource by name. */
 export function ResourceField({ kind, ...props }: OneProps & { kind: Kind }) {
-  return <ChoiceField {...props} items={byName(useResourceList(kind).data)} />;
+  return <ChoiceField {...props} items={namedChoices(kind, useResourceList(kind).data)} />;
 }

@@ -43,7 +43,7 @@ export const resourceListQuery = <K extends Kind>(kind: K) => ({
   queryFn: () => fetchResourceList(kind),
 });
 
-/** Returns all resources of a kind, ordered by name. */
+/** Returns all resources of a kind, ordered by their permanent names. */
 export function useResourceList<K extends Kind>(kind: K, { enabled = true } = {}) {
   return useQuery({ ...resourceListQuery(kind), staleTime: 0, enabled });
 }

@@ -7,10 +7,14 @@ import { isConflict } from "./useForm";
 import { isRecord, uniqueName } from "./values";
 
 /**
- * Saves a resource and the secrets that were typed into its form, atomically.
+ * Saves a resource, the secrets that were typed into its form and its display name, atomically.
  * Throws an `ApiError` whose pointers are relative to `{name, resource}`.
  */
-export async function saveResource(change: ResourceChange, staged: StagedSecrets): Promise<void> {
+export async function saveResource(
+  change: ResourceChange,
+  staged: StagedSecrets,
+  names: ResourceChange[] = [],
+): Promise<void> {
   const stored = staged.size ? await fetchResourceList("secret") : [];
   const secrets: ResourceChange[] = [];
   const secretPointers: string[] = [];
@@ -36,7 +40,7 @@ export async function saveResource(change: ResourceChange, staged: StagedSecrets
 
   const resource = nameSecrets(change.resource, "/resource");
   try {
-    await changeResources([{ ...change, resource }, ...secrets]);
+    await changeResources([{ ...change, resource }, ...secrets, ...names]);
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
     if (isConflict(error) && change.expected_version === 0) {

@@ -11,10 +11,10 @@ export function isEqual(a: unknown, b: unknown): boolean {
   return (a ?? null) === (b ?? null);
 }
 
-/** Derives a resource name of at most 64 bytes from a title, and numbers it if it is taken. */
-export function uniqueName(title: string, taken: readonly string[]): string {
+/** Derives a resource name of at most `maxBytes` from a title, and numbers it if it is taken. */
+export function uniqueName(title: string, taken: readonly string[], maxBytes = 64): string {
   const slug = (title.toLowerCase().match(/[\p{L}\p{N}]+/gu) ?? ["untitled"]).join("-");
-  const stem = slug.slice(0, new TextEncoder().encodeInto(slug, new Uint8Array(56)).read);
+  const stem = slug.slice(0, new TextEncoder().encodeInto(slug, new Uint8Array(maxBytes - 8)).read);
   let name = stem;
   for (let number = 2; taken.includes(name); number++) name = `${stem}-${number}`;
   return name;

@@ -1,6 +1,8 @@
 import { IntlMessageFormat, type PrimitiveType } from "intl-messageformat";
 import type english from "./en";
 
+export { humanize } from "./humanize";
+
 /** The supported languages, each with its name in that language. */
 export const LANGUAGES = { en: "English", ja: "日本語" } as const;
 export type Language = keyof typeof LANGUAGES;

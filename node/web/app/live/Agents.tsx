@@ -1,7 +1,7 @@
 import { ArrowDown, ArrowUp, Users } from "lucide-react";
 import { useState } from "react";
 import { useFilter } from "react-aria-components";
-import { useDirectory, useNames } from "@/data";
+import { namedChoices, useDirectory, useNames } from "@/data";
 import { t } from "@/i18n";
 import { Avatar, EmptyState, formatDuration, formatNumber, Panel, SearchField, Select, Table, usePager } from "@/ui";
 import styles from "./Live.module.css";
@@ -48,7 +48,7 @@ export function AgentTable({ board, onOpen }: { board: Wallboard; onOpen?: (agen
   const groups = { online: matches.filter(isOnline), ...Object.groupBy(matches, stateOf) };
   const sorted = (groups[state] ?? []).toSorted((a, b) => ORDERS[order](a, b) || byName(a, b));
   const { rows, pager } = usePager(sorted, PAGE_SIZE, [text, team, state, order].join());
-  const teams = directory?.teams.map(({ name }) => ({ id: name, label: name })) ?? [];
+  const teams = namedChoices("team", directory?.teams);
   const omitted = Object.values(board.presences).reduce((sum, count) => sum + count) - board.agents.length;
 
   const filters = (

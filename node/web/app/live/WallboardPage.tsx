@@ -78,8 +78,13 @@ function Board({ isTv }: { isTv: boolean }) {
   const search = useSearch({ from: "/app/live" });
   const show = useShow();
   const canRead = useCan("conversations:read");
-  const { queueName } = useNames();
-  const { data: board, error, refetch } = useWallboard();
+  const { agentName, queueName, member } = useNames();
+  const { data, error, refetch } = useWallboard();
+  // The wallboard has a bot's permanent name.
+  const board = data && {
+    ...data,
+    agents: data.agents.map((agent) => (member(agent.id)?.bot ? { ...agent, name: agentName(agent.id) } : agent)),
+  };
   const isStale = useIsStale(board?.at_ms);
   if (!board) return error ? <ErrorState error={error} onRetry={refetch} /> : <Skeleton height={180} />;
 

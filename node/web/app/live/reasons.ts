@@ -1,5 +1,7 @@
 /** Turns a routing explanation into sentences for supervisors. */
+
 import type { Schemas } from "@kaiwa/sdk";
+import { displayName } from "@/data";
 import { isMessageKey, t } from "@/i18n";
 import { exclusion, type Step } from "@/panel/explanation";
 import { formatDuration, formatTime, humanize } from "@/ui/format";
@@ -30,7 +32,11 @@ export function waitReasons({ wait, removed, position }: Explanation, { queue, a
       wait.reserved_until_ms ? [t("live.why.reservedUntil", { time: formatTime(wait.reserved_until_ms) })] : [],
     );
   if (wait.members === 0) add(t("live.why.noMembers", { queue }));
-  else add(t("live.why.eligible", { count: wait.eligible, queue }), removed.map(exclusion));
+  else
+    add(
+      t("live.why.eligible", { count: wait.eligible, queue }),
+      removed.map((one) => exclusion(one, { displayName })),
+    );
 
   const { next_step: next, estimate_ms: estimate } = wait;
   add(
@@ -52,7 +58,7 @@ export function agentReasons({ wait, removed, decided }: Explanation, agent: str
     const [kind, ...argument] = predicate.split(":");
     const key = `live.ineligible.${kind}`;
     return isMessageKey(key)
-      ? t(key, { name, value: humanize(argument.join(":")) })
+      ? t(key, { name, value: displayName(kind ?? "", argument.join(":")) })
       : t("live.ineligible.attribute", { name, value: humanize(predicate) });
   });
 }

@@ -5,14 +5,13 @@ import { VerificationMark } from "@/contacts/VerificationMark";
 import { accessTo } from "@/conversation/access";
 import { updateWithUndo } from "@/conversation/operations";
 import { AssigneePicker, TagPicker } from "@/conversation/pickers";
-import { errorMessage, useDirectory, useNames, useResources, useSession } from "@/data";
+import { displayName, errorMessage, namedChoices, useDirectory, useNames, useResources, useSession } from "@/data";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import {
   Avatar,
   Button,
   formatDateTime,
-  humanize,
   Picker,
   PRIORITIES,
   PriorityIcon,
@@ -30,11 +29,12 @@ import { NO_VALUE, ValueButton } from "./ValueButton";
 
 /** The conversation's properties, each of which is saved as soon as it changes. */
 export function Details({ conversation }: { conversation: Conversation }) {
-  const { assignee, assignee_name, team, queue, disposition, rating, tags = [] } = conversation;
+  const { assignee, team, queue, disposition, rating, tags = [] } = conversation;
   const priority = conversation.priority ?? 5;
   const { teams = [], queues = [] } = useDirectory().data ?? {};
   const fields = useResources("conversation_field").data ?? [];
-  const { queueName } = useNames();
+  const { queueName, assigneeName } = useNames();
+  const handler = assigneeName(conversation);
   const { canUpdate: canEdit, canDescribe } = accessTo(conversation, useSession());
   const [isTagging, setTagging] = useState(false);
   useCommands(
@@ -71,10 +71,10 @@ export function Details({ conversation }: { conversation: Conversation }) {
           >
             <ValueButton
               label={t("inbox.filter.assignee")}
-              value={assignee_name}
+              value={handler}
               placeholder={t("inbox.view.unassigned")}
               isDisabled={!canEdit}
-              leading={assignee_name ? <Avatar name={assignee_name} size="xs" /> : <CircleDashed />}
+              leading={handler ? <Avatar name={handler} size="xs" /> : <CircleDashed />}
             />
           </AssigneePicker>
         </Property>
@@ -82,16 +82,13 @@ export function Details({ conversation }: { conversation: Conversation }) {
           <Property label={t("inbox.filter.team")}>
             <Picker
               label={t("inbox.filter.team")}
-              items={[
-                ...teams.map(({ name }) => ({ id: name, label: name })),
-                { id: NO_VALUE, label: t("panel.noTeam") },
-              ]}
+              items={[...namedChoices("team", teams), { id: NO_VALUE, label: t("panel.noTeam") }]}
               selected={[team ?? NO_VALUE]}
               onSelect={(id) => save({ team: id === NO_VALUE ? null : id })}
             >
               <ValueButton
                 label={t("inbox.filter.team")}
-                value={team}
+                value={team && displayName("team", team)}
                 placeholder={t("panel.noTeam")}
                 isDisabled={!canEdit}
                 leading={<UsersRound />}
@@ -137,7 +134,7 @@ export function Details({ conversation }: { conversation: Conversation }) {
           <div className={styles.tags}>
             {tags.map((tag) => (
               <Tag key={tag} onRemove={canDescribe ? () => save({ remove_tags: [tag] }) : undefined}>
-                {tag}
+                {displayName("tag", tag)}
               </Tag>
             ))}
             {canDescribe ? (
@@ -157,10 +154,13 @@ export function Details({ conversation }: { conversation: Conversation }) {
           </div>
         </Property>
         {fields.map(({ name, resource }) => (
-          <Property key={name} label={<span title={resource.description}>{humanize(name)}</span>}>
+          <Property
+            key={name}
+            label={<span title={resource.description}>{displayName("conversation_field", name)}</span>}
+          >
             <div className={styles.marked}>
               <CustomField
-                label={humanize(name)}
+                label={displayName("conversation_field", name)}
                 field={resource}
                 value={conversation.fields?.[name]}
                 isDisabled={!canDescribe}
@@ -170,7 +170,9 @@ export function Details({ conversation }: { conversation: Conversation }) {
             </div>
           </Property>
         ))}
-        {disposition && <Property label={t("conversation.disposition")}>{humanize(disposition)}</Property>}
+        {disposition && (
+          <Property label={t("conversation.disposition")}>{displayName("disposition", disposition)}</Property>
+        )}
         {rating != null && <Property label={t("panel.rating")}>{t("panel.ratingValue", { rating })}</Property>}
         <Property label={t("panel.started")}>{formatDateTime(conversation.started_at_ms)}</Property>
       </Properties>

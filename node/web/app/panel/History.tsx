@@ -3,32 +3,26 @@ import { Link } from "@tanstack/react-router";
 import { Suspense } from "react";
 import { CallerMatches } from "@/calls/lazy";
 import { HISTORY_MAX, useOtherConversations } from "@/contacts/queries";
-import { ApiError, referenceOf } from "@/data";
+import { ApiError, displayName, referenceOf, useDirectory } from "@/data";
 import { describePreview } from "@/data/callMarker";
 import { t } from "@/i18n";
-import {
-  ChannelIcon,
-  channelLabel,
-  ErrorState,
-  formatDate,
-  humanize,
-  Section,
-  Skeleton,
-  StatusBadge,
-  statusLabel,
-} from "@/ui";
+import { ChannelIcon, channelLabel, ErrorState, formatDate, Section, Skeleton, StatusBadge, statusLabel } from "@/ui";
 import styles from "./Panel.module.css";
 
 function Item({ conversation }: { conversation: Conversation }) {
   const { channel, subject, preview, status, disposition, attributes, started_at_ms, tags = [] } = conversation;
+  useDirectory();
   const summary = attributes?.["staff.summary"] ?? attributes?.["staff.model_summary"];
-  const outcome = status === "resolved" ? [disposition ? humanize(disposition) : statusLabel(status)] : [];
+  const outcome =
+    status === "resolved" ? [disposition ? displayName("disposition", disposition) : statusLabel(status)] : [];
   return (
     <Link to="/conversations/$number" params={{ number: referenceOf(conversation) }} className={styles.past}>
       <ChannelIcon channel={channel} size={14} />
       <span className={styles.lines}>
         <span className="truncate">{subject || describePreview(preview) || channelLabel(channel)}</span>
-        <small className="truncate">{[formatDate(started_at_ms), ...outcome, ...tags].join(" · ")}</small>
+        <small className="truncate">
+          {[formatDate(started_at_ms), ...outcome, ...tags.map((tag) => displayName("tag", tag))].join(" · ")}
+        </small>
         {summary && (
           <small className={styles.clamp} title={String(summary)}>
             {summary}

@@ -2,16 +2,16 @@ import type { Conversation } from "@kaiwa/sdk";
 import { useMutation, useQuery } from "@tanstack/react-query";
 import { CornerDownLeft, RotateCw } from "lucide-react";
 import { useState } from "react";
-import { api, errorMessage, unwrap } from "@/data";
+import { api, displayName, errorMessage, unwrap, useNames } from "@/data";
 import { t } from "@/i18n";
-import { Banner, Form, humanize, IconButton, Section, Skeleton, TextField, toast } from "@/ui";
+import { Banner, Form, IconButton, Section, Skeleton, TextField, toast } from "@/ui";
 import { isWebUrl, visibleAttributes } from "./attributes";
 import { LOOKUP } from "./lookups";
 import styles from "./Panel.module.css";
 
 function NoteForm({ conversation, integration }: { conversation: string; integration: string }) {
   const [text, setText] = useState("");
-  const name = humanize(integration);
+  const name = displayName("integration", integration);
   const send = useMutation({
     mutationFn: () =>
       unwrap(
@@ -71,7 +71,7 @@ export function Integration({ name, conversation }: { name: string; conversation
       ),
     ...LOOKUP,
   });
-  const title = humanize(name);
+  const title = useNames().displayName("integration", name);
   return (
     <Section
       title={title}

@@ -3,13 +3,13 @@ import { ArrowUpDown } from "lucide-react";
 import { type ReactNode, Suspense, startTransition, useEffect, useState } from "react";
 import { AiPart } from "@/ai/lazy";
 import { BESIDE_CONVERSATION } from "@/contacts/queries";
-import { useCan, useResources } from "@/data";
+import { displayName, useCan, useDirectory, useResources } from "@/data";
 import { t } from "@/i18n";
 import { Isolated } from "@/navigation/Isolated";
 import { lazyPage } from "@/navigation/lazyPage";
 import { ContactCard, CustomerCard } from "@/profile/ContactCard";
 import { RiskSection } from "@/reports/insights/RiskSection";
-import { Button, ErrorBoundary, humanize, SkeletonRows } from "@/ui";
+import { Button, ErrorBoundary, SkeletonRows } from "@/ui";
 import { inOrder } from "@/ui/order";
 import { Articles } from "./Articles";
 import { Context, Summary } from "./Context";
@@ -34,6 +34,7 @@ const LOOKUP_DELAY_MS = 150;
  */
 export function SidePanel({ conversation, onInsert }: { conversation: Conversation; onInsert?: () => void }) {
   const canReadContacts = useCan("contacts:read");
+  useDirectory();
   const integrations = useResources("integration").data ?? [];
   const [isReordering, setReordering] = useState(false);
   const [isSettled, setSettled] = useState(false);
@@ -70,7 +71,11 @@ export function SidePanel({ conversation, onInsert }: { conversation: Conversati
     lookup("shared", t("explanation.sharing.title"), <SharedWith conversation={conversation} />),
     lookup("context", t("panel.context"), <Context conversation={conversation} />),
     ...integrations.map(({ name }) =>
-      lookup(`integration ${name}`, humanize(name), <Integration name={name} conversation={conversation} />),
+      lookup(
+        `integration ${name}`,
+        displayName("integration", name),
+        <Integration name={name} conversation={conversation} />,
+      ),
     ),
     canReadContacts && lookup("history", t("panel.history.title"), <History conversation={conversation} />),
     lookup("articles", t("panel.articles.title"), <Articles conversation={conversation} onInsert={onInsert} />),

@@ -1,6 +1,7 @@
 import type { Conversation, Schemas } from "@kaiwa/sdk";
 import { Check, Pause, X } from "lucide-react";
 import { SlaCountdown } from "@/conversation/SlaCountdown";
+import { useNames } from "@/data";
 import { t } from "@/i18n";
 import { Badge, formatDuration, Properties, Property, Section } from "@/ui";
 
@@ -18,8 +19,10 @@ function TargetState({ target }: { target: Schemas["SlaTarget"] }) {
 
 /** The conversation's SLA policy, with the deadline or result of each target. */
 export function Sla({ conversation: { sla } }: { conversation: Conversation }) {
+  const { displayName } = useNames();
   if (!sla?.status) return null;
-  const { policy, business_hours, targets } = sla;
+  const { business_hours, targets } = sla;
+  const policy = displayName("sla", sla.policy);
   return (
     <Section title={t("panel.sla.title")} collapsible>
       <Properties>

@@ -1,11 +1,12 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { expect, test } from "vitest";
+import { defaultName } from "@/data/defaultName";
 import { loadCatalog } from "@/i18n";
 import { explain } from "./explanation";
 
 await loadCatalog("explanation");
 
-const names = { agentName: String, queueName: String };
+const names = { agentName: String, queueName: String, displayName: defaultName };
 const decided: Schemas["Decision"] = {
   batch: 0,
   batch_gain: 0,

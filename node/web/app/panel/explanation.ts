@@ -11,14 +11,18 @@ export interface Step {
 interface Names {
   agentName(id?: string | null): string;
   queueName(id?: string | null): string;
+  displayName(kind: string, name: string): string;
 }
 
 /** Describes the agents whom one eligibility filter excluded. */
-export function exclusion({ predicate, agents: count }: Schemas["FilteredAgents"]): string {
+export function exclusion(
+  { predicate, agents: count }: Schemas["FilteredAgents"],
+  { displayName }: Pick<Names, "displayName">,
+): string {
   const [kind, ...argument] = predicate.split(":");
   const key = `explanation.excluded.${kind}`;
   return isMessageKey(key)
-    ? t(key, { count, name: humanize(argument.join(":")) })
+    ? t(key, { count, name: displayName(kind ?? "", argument.join(":")) })
     : t("explanation.excluded.attribute", { count, name: humanize(predicate) });
 }
 
@@ -48,11 +52,14 @@ export function explain(
   if (phase === "waiting") {
     add(
       position ? t("explanation.routing.position", { position }) : t("explanation.routing.waiting"),
-      removed.length > 0 ? removed.map(exclusion) : [t("explanation.routing.pick")],
+      removed.length > 0 ? removed.map((one) => exclusion(one, names)) : [t("explanation.routing.pick")],
     );
   } else if (decided && agent) {
     if (decided.considered > 0)
-      add(t("explanation.routing.considered", { count: decided.considered }), decided.removed.map(exclusion));
+      add(
+        t("explanation.routing.considered", { count: decided.considered }),
+        decided.removed.map((one) => exclusion(one, names)),
+      );
     // Any candidate can win an offer that goes to several agents at once.
     const chosen =
       decided.best.find((candidate) => candidate.agent === (conversation.agent ?? conversation.assignee))?.agent ??

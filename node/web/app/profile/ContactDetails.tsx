@@ -5,6 +5,7 @@ import { BUILT_IN_FIELDS } from "@/contacts/fields";
 import styles from "@/contacts/Profile.module.css";
 import type { Contact } from "@/contacts/queries";
 import { VerificationMark } from "@/contacts/VerificationMark";
+import { useDirectory } from "@/data";
 import { t } from "@/i18n";
 import { CallButton } from "@/outbound/lazy";
 import { ChannelIcon, CopyButton, channelLabel, Identifier, Properties, Property } from "@/ui";
@@ -12,6 +13,7 @@ import { ChannelIcon, CopyButton, channelLabel, Identifier, Properties, Property
 /** A contact's addresses, company, fields and notes. Empty values are left out. */
 export function ContactDetails({ contact }: { contact: Contact }) {
   const { company, fields } = contact;
+  useDirectory();
   const addresses = allAddresses(contact);
   // An import of conversations also stores the email address as a field.
   const custom = Object.entries(fields).filter(

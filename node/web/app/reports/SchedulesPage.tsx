@@ -1,4 +1,4 @@
-import { useResources } from "@/data";
+import { namedChoices, useResources } from "@/data";
 import { browserZone, timeZones } from "@/data/period";
 import {
   Advanced,
@@ -87,7 +87,7 @@ function ScheduleFields({
   mailboxes,
 }: EditorProps<"report_schedule"> & { mailboxes: Choice[] }) {
   const { report, frequency, time_zone } = form.value;
-  const tags = useResources("tag").data?.map(({ name }) => ({ id: name, label: name })) ?? [];
+  const tags = namedChoices("tag", useResources("tag").data);
   const any = { isOptional: true, placeholder: t("reports.schedule.all") };
   const groupings = dimensionsOf(report).map((id) => ({ id, label: t(`reports.by.${id}`) }));
   return (

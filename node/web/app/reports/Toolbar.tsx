@@ -1,6 +1,6 @@
 import { Calendar, Globe, ListFilter } from "lucide-react";
 import { type ReactNode, useState } from "react";
-import { useDirectory, useResources } from "@/data";
+import { namedChoices, useDirectory, useResources } from "@/data";
 import { PERIODS, timeZones } from "@/data/period";
 import { t } from "@/i18n";
 import {
@@ -120,14 +120,15 @@ function DatesDialog({ onClose }: { onClose: () => void }) {
 function Filters({ summary, dimensions }: { summary?: Summary; dimensions: readonly Dimension[] }) {
   const { query, go } = useReportUrl();
   const directory = useDirectory().data;
-  const named = (items: readonly { name: string }[] = []) => items.map(({ name }) => ({ key: name, label: name }));
+  const named = (kind: string, items?: readonly { name: string }[]) =>
+    namedChoices(kind, items).map(({ id, label }) => ({ key: id, label }));
   const known: Partial<Record<Dimension, { key: string; label: string }[]>> = {
     agent: directory?.agents.map(({ agent, name }) => ({ key: agent, label: name })),
-    team: named(directory?.teams),
+    team: named("team", directory?.teams),
     queue: directory?.queues.map(({ queue, name }) => ({ key: queue, label: name })),
     channel: CHANNELS.map((key) => ({ key, label: channelLabel(key) })),
-    tag: named(useResources("tag").data),
-    disposition: named(useResources("disposition").data),
+    tag: named("tag", useResources("tag").data),
+    disposition: named("disposition", useResources("disposition").data),
   };
   const items = dimensions.flatMap((dimension) => {
     // The rows add what only history has, such as imported tags.

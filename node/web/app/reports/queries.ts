@@ -1,16 +1,28 @@
 import type { paths } from "@kaiwa/sdk";
 import { keepPreviousData, useInfiniteQuery, useQuery } from "@tanstack/react-query";
-import { api, unwrap } from "@/data";
+import { api, defaultName, unwrap } from "@/data";
 import { language } from "@/i18n";
 import type { ReportQuery, Summary } from "./model";
 
 const REBUILD_POLL_MS = 10_000;
+
+const NAMED: Summary["by"][] = ["team", "tag", "disposition", "sla"];
+
+/** The server labels a row with its key if it has no display name. */
+function withLabels(summary: Summary): Summary {
+  if (!NAMED.includes(summary.by)) return summary;
+  const rows = summary.rows.map((row) =>
+    row.label === row.key ? { ...row, label: defaultName(summary.by, row.key) } : row,
+  );
+  return { ...summary, rows };
+}
 
 export function useSummary(query: ReportQuery) {
   return useQuery({
     queryKey: ["reports", "summary", query],
     queryFn: ({ signal }) =>
       unwrap(api.GET("/v1/reports/summary", { params: { query: { ...query, language } }, signal })) as Promise<Summary>,
+    select: withLabels,
     placeholderData: keepPreviousData,
     staleTime: 0,
     refetchInterval: ({ state }) => (state.data?.incomplete ? REBUILD_POLL_MS : false),

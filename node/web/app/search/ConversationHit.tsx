@@ -1,7 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { Link } from "@tanstack/react-router";
 import { Fragment } from "react";
-import { customerName, referenceOf } from "@/data";
+import { customerName, displayName, referenceOf, useNames } from "@/data";
 import { describePreview } from "@/data/callMarker";
 import { t } from "@/i18n";
 import { attributeLabel, isTechnical } from "@/panel/attributes";
@@ -33,7 +33,8 @@ const isHidden = (field: string) =>
 
 /** A search result with the passages that matched. */
 export function ConversationHit({ conversation, excerpts }: Schemas["ConversationMatch"]) {
-  const { number, subject, channel, status, started_at_ms, assignee_name, preview, tags } = conversation;
+  const { number, subject, channel, status, started_at_ms, preview, tags } = conversation;
+  const assignee = useNames().assigneeName(conversation);
   const name = customerName(conversation);
   // A match in the name or subject is highlighted in place instead of being repeated.
   const inPlace = (text: string) => (
@@ -62,9 +63,9 @@ export function ConversationHit({ conversation, excerpts }: Schemas["Conversatio
           <span>#{number}</span>
           <span>{channelLabel(channel)}</span>
           <span title={formatDateTime(started_at_ms)}>{formatDate(started_at_ms)}</span>
-          {assignee_name && <span>{t("inbox.row.assignee", { name: assignee_name })}</span>}
+          {assignee && <span>{t("inbox.row.assignee", { name: assignee })}</span>}
           {tags?.map((tag) => (
-            <Tag key={tag}>{tag}</Tag>
+            <Tag key={tag}>{displayName("tag", tag)}</Tag>
           ))}
         </div>
       </div>

@@ -85,13 +85,7 @@ export function formatBytes(bytes: number): string {
   return `${formatNumber(bytes / 1000 ** power, { maximumFractionDigits: power > 1 ? 1 : 0 })} ${["B", "kB", "MB", "GB"][power]}`;
 }
 
-/** Turns an identifier such as `order_id` into a label such as "Order ID". */
-export function humanize(key: string): string {
-  return key
-    .replace(/[_.-]+/g, " ")
-    .trim()
-    .replace(/\b(id|url|ip|vip|sms|sla)\b|^./gu, (text) => text.toUpperCase());
-}
+export { humanize } from "@/i18n";
 
 /** Returns the initials of a name or email address: one character for CJK names, and none for a phone number. */
 export function initials(name: string): string {

@@ -1,5 +1,15 @@
 import { useNavigate } from "@tanstack/react-router";
-import { Actions, FieldRow, ResourceField, SettingsForm, SettingsPage, useAction, usePageLocation } from "@/forms";
+import {
+  Actions,
+  DISPLAY_NAME_MAX,
+  FieldRow,
+  RenameField,
+  ResourceField,
+  SettingsForm,
+  SettingsPage,
+  useAction,
+  usePageLocation,
+} from "@/forms";
 import { ResourceHistory } from "@/forms/ResourceActions";
 import { t } from "@/i18n";
 import { BotMenu, StatusBadge } from "@/settings/bots/BotActions";
@@ -53,7 +63,7 @@ export function AgentEditor(source: AgentSource) {
     </Actions>
   );
   return (
-    <SettingsPage title={entry?.name ?? t("ai.new")} back={base} actions={actions} aside={preview}>
+    <SettingsPage title={entry?.label ?? t("ai.new")} back={base} actions={actions} aside={preview}>
       {!providers.length && (
         <Banner
           tone="warning"
@@ -78,16 +88,28 @@ export function AgentEditor(source: AgentSource) {
       >
         <Card>
           <FieldRow>
-            <TextField
-              isRequired
-              autoFocus={!entry}
-              autoComplete="off"
-              label={t("common.name")}
-              description={t("ai.name.hint")}
-              {...form.text("name")}
-              onChange={form.at("name").set}
-              isReadOnly={Boolean(entry)}
-            />
+            {entry ? (
+              <RenameField
+                kind="bot"
+                name={entry.name}
+                label={t("common.name")}
+                description={t("ai.name.hint")}
+                value={entry.label}
+                others={source.takenNames.map((name) => ({ name }))}
+                canEdit={form.canEdit}
+              />
+            ) : (
+              <TextField
+                isRequired
+                autoFocus
+                autoComplete="off"
+                label={t("common.name")}
+                description={t("ai.name.hint")}
+                {...form.text("name")}
+                onChange={form.at("name").set}
+                maxLength={DISPLAY_NAME_MAX}
+              />
+            )}
             <ResourceField kind="llm_provider" label={t("schema.llm_provider")} {...agent.field("llm_provider")} />
           </FieldRow>
           <TextField

@@ -1,3 +1,4 @@
+import { displayName } from "@/data";
 import {
   Advanced,
   DurationField,
@@ -44,7 +45,7 @@ export function ToolsCard({ form }: { form: Scope<Agent> }) {
                 form.patch({ tools: isOn ? [...chosen, name] : chosen.filter((other) => other !== name) })
               }
             >
-              {name}
+              {displayName("ai_tool", name)}
             </Checkbox>
             {tool && <ApprovalBadge tool={tool} />}
           </div>

@@ -1,4 +1,5 @@
 import { Plus } from "lucide-react";
+import { namedChoices } from "@/data";
 import { editPath, ItemTable, Loaded, SettingsPage, useCanWrite, usePageLocation, useResourceList } from "@/forms";
 import { t } from "@/i18n";
 import { NotFoundPage } from "@/navigation/StatusPages";
@@ -27,6 +28,7 @@ export function AgentsPage() {
     );
   }
 
+  const choices = namedChoices("llm_provider", providers.data);
   const rows = bots.data
     .filter(({ type }) => type === "ai")
     .map((entry) => ({ entry, published: agents.data.find(({ name }) => name === entry.bot?.resource.ai_agent) }));
@@ -60,11 +62,11 @@ export function AgentsPage() {
         href={({ entry }) => editPath(base, entry.name)}
         empty={<EmptyState icon={icon} title={t("ai.empty")} description={t("ai.empty.hint")} />}
         columns={[
-          { label: t("common.name"), cell: ({ entry }) => entry.name },
+          { label: t("common.name"), cell: ({ entry }) => entry.label },
           { label: t("ai.state"), cell: ({ entry }) => <StatusBadge entry={entry} /> },
           {
             label: t("schema.llm_provider"),
-            cell: ({ published }) => published?.resource.llm_provider,
+            cell: ({ published }) => choices.find(({ id }) => id === published?.resource.llm_provider)?.label,
             isSecondary: true,
           },
           { label: t("ai.usage"), cell: ({ published }) => <Usage name={published?.name} />, isSecondary: true },

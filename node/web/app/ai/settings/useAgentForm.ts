@@ -2,7 +2,18 @@ import type { Schemas } from "@kaiwa/sdk";
 import { useNavigate } from "@tanstack/react-router";
 import { useRef, useState } from "react";
 import { api, unwrap } from "@/data";
-import { editPath, type Item, inWorkspace, refreshSettings, useCanWrite, useForm, usePageLocation } from "@/forms";
+import {
+  deriveName,
+  displayNameError,
+  editPath,
+  type Item,
+  inWorkspace,
+  nameCreated,
+  refreshSettings,
+  useCanWrite,
+  useForm,
+  usePageLocation,
+} from "@/forms";
 import { t } from "@/i18n";
 import { BOT_DEFAULTS, type BotEntry } from "@/settings/bots/queries";
 import { AGENT_DEFAULTS } from "./AgentFields";
@@ -29,6 +40,7 @@ export function useAgentForm({ entry, published, takenNames, providers }: AgentS
   const { base } = usePageLocation();
   const navigate = useNavigate();
   const isDraftOnly = useRef(false);
+  const savedName = useRef("");
   const [review, setReview] = useState<{ agent: Agent; decide: (publish: boolean) => void }>();
 
   async function publish(name: string, { bot, ai_agent }: Draft) {
@@ -44,7 +56,7 @@ export function useAgentForm({ entry, published, takenNames, providers }: AgentS
       ...versions,
     };
     await unwrap(api.POST("/v1/admin/tenants/{tenant}/bots/{name}/publish", { ...inWorkspace({ name }), body }));
-    return refreshSettings();
+    return true;
   }
 
   const form = useForm<Draft>({
@@ -58,20 +70,28 @@ export function useAgentForm({ entry, published, takenNames, providers }: AgentS
     canEdit: useCanWrite("bot"),
     isNew: !entry,
     validate: ({ name, bot, ai_agent }) => ({
-      "/name": name.trim()
-        ? !entry && takenNames.includes(name.trim()) && t("settings.nameTaken")
-        : t("settings.required"),
+      "/name":
+        !entry &&
+        displayNameError(
+          "bot",
+          name,
+          takenNames.map((name) => ({ name })),
+        ),
       "/ai_agent/llm_provider": !isDraftOnly.current && !ai_agent.llm_provider && t("settings.required"),
       "/bot/queues": !isDraftOnly.current && !entry?.bot && !bot.queues?.length && t("ai.queues.required"),
     }),
     async save(content) {
-      const name = content.name.trim();
-      if (!isDraftOnly.current) return publish(name, content);
-      const body = { content, version: entry?.draft?.version ?? 0 };
-      await unwrap(api.PUT("/v1/admin/tenants/{tenant}/bot-drafts/{name}", { ...inWorkspace({ name }), body }));
+      const text = content.name.trim();
+      const name = entry?.name ?? deriveName("bot", text, takenNames);
+      savedName.current = name;
+      if (isDraftOnly.current) {
+        const body = { content, version: entry?.draft?.version ?? 0 };
+        await unwrap(api.PUT("/v1/admin/tenants/{tenant}/bot-drafts/{name}", { ...inWorkspace({ name }), body }));
+      } else if (!(await publish(name, content))) return false;
+      if (!entry) await nameCreated("bot", name, text);
       return refreshSettings();
     },
-    onSaved: ({ name }) => entry || navigate({ href: editPath(base, name.trim()), replace: true }),
+    onSaved: () => entry || navigate({ href: editPath(base, savedName.current), replace: true }),
   });
 
   /** Remembers the choice, so that overwriting a conflicting draft does not publish it. */

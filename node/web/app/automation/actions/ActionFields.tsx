@@ -5,7 +5,7 @@ import { useTemplates } from "@/composer/templates/queries";
 import { TemplateEditor } from "@/composer/templates/TemplateEditor";
 import { attempt } from "@/conversation/operations";
 import { useChannelAccounts } from "@/conversation/queries";
-import { useCan, useDirectory, useResources } from "@/data";
+import { displayName, namedChoices, useCan, useDirectory, useResources } from "@/data";
 import {
   AgentField,
   ChoiceField,
@@ -26,7 +26,6 @@ import {
   Button,
   Checkbox,
   channelLabel,
-  humanize,
   Picker,
   PRIORITIES,
   PriorityIcon,
@@ -43,10 +42,10 @@ type Props<Type extends ActionType> = { scope: Scope<ActionOf<Type>> };
 /** A message template, with a menu that inserts a variable at the cursor. */
 function TemplateField({ label, ...binding }: { label: string } & ReturnType<Scope<Action>["text"]>) {
   const root = useRef<HTMLDivElement>(null);
-  const variablesOf = (prefix: string, section: string, fields: { name: string }[] = []) =>
+  const variablesOf = (prefix: "field" | "contact", section: string, fields: { name: string }[] = []) =>
     fields.map(({ name }) => ({
       id: `${prefix}_${name.replace(/[^\p{L}\p{N}]/gu, "_")}`,
-      label: humanize(name),
+      label: displayName(prefix === "field" ? "conversation_field" : "customer_field", name),
       section,
     }));
   const variables = [
@@ -122,7 +121,7 @@ function SetField({ scope }: Props<"set_field">) {
       <ChoiceField
         label={t("inbox.filter.field")}
         isLabelHidden
-        items={fields.map(({ name }) => ({ id: name, label: humanize(name) }))}
+        items={namedChoices("conversation_field", fields)}
         {...scope.field("field")}
         onChange={(field = "") => scope.set({ type: "set_field", field })}
       />
@@ -140,7 +139,11 @@ function StartConversation({ scope }: Props<"start_conversation">) {
       <FieldRow>
         <ChoiceField
           label={t("automation.start.account")}
-          items={accounts.map(({ name, channel }) => ({ id: name, label: name, description: channelLabel(channel) }))}
+          items={accounts.map(({ name, channel }) => ({
+            id: name,
+            label: displayName("channel", name),
+            description: channelLabel(channel),
+          }))}
           {...scope.field("account")}
           onChange={(account) => account !== scope.value.account && scope.patch({ account, template: undefined })}
         />
@@ -168,7 +171,7 @@ function StartConversation({ scope }: Props<"start_conversation">) {
         label={t("automation.start.consent")}
         description={t("automation.start.consentHint")}
         isOptional
-        items={consents.map(({ name }) => ({ id: name, label: humanize(name) }))}
+        items={namedChoices("customer_field", consents)}
         {...scope.field("consent_field")}
       />
       <Checkbox description={t("automation.start.openHint")} {...scope.flag("open")}>
@@ -185,7 +188,7 @@ function CallWebhook({ scope }: Props<"call_webhook">) {
       label={t("automation.webhook")}
       isLabelHidden
       description={t("automation.webhookHint")}
-      items={webhooks.map(({ name }) => ({ id: name, label: name }))}
+      items={namedChoices("webhook", webhooks)}
       {...scope.field("webhook")}
     />
   );
@@ -207,7 +210,7 @@ function Notify({ scope }: Props<"notify">) {
       choice({ type }, t(`automation.notify.${type}`)),
     ),
     ...(directory?.teams ?? []).map(({ name }) =>
-      choice({ type: "team", team: name }, name, t("automation.notify.teams")),
+      choice({ type: "team", team: name }, displayName("team", name), t("automation.notify.teams")),
     ),
     ...(directory?.agents ?? [])
       .filter(({ bot }) => !bot)

@@ -19,9 +19,9 @@ import {
   Webhook,
 } from "lucide-react";
 import { actionLabel } from "@/conversation/transcript/events";
-import { useNames } from "@/data";
+import { displayName, useNames } from "@/data";
 import { t } from "@/i18n";
-import { formatDuration, humanize, priorityLabel, statusLabel } from "@/ui";
+import { formatDuration, priorityLabel, statusLabel } from "@/ui";
 
 export type Action = Schemas["AutomationAction"];
 export type ActionType = Action["type"];
@@ -56,12 +56,12 @@ export const ACTIONS: { [Type in ActionType]: { icon: LucideIcon; initial: Actio
 
 export { actionLabel };
 
-/** Returns a function that describes an action in one line, such as "Set priority: High". */
-export function useActionText(): (action: Action) => string {
+/** Returns a function that describes an action in one line, such as "Set priority: High". `settingName` names webhooks. */
+export function useActionText(settingName = displayName): (action: Action) => string {
   const { agentName, queueName } = useNames();
   function recipientName(recipient: Schemas["NotifyRecipient"]): string {
     if (recipient.type === "agent") return agentName(recipient.agent);
-    return recipient.type === "team" ? recipient.team : t(`automation.notify.${recipient.type}`);
+    return recipient.type === "team" ? displayName("team", recipient.team) : t(`automation.notify.${recipient.type}`);
   }
   function detail(action: Action): string | undefined {
     switch (action.type) {
@@ -70,7 +70,7 @@ export function useActionText(): (action: Action) => string {
         return action.text;
       case "add_tags":
       case "remove_tags":
-        return action.tags.join(", ");
+        return action.tags.map((tag) => displayName("tag", tag)).join(", ");
       case "set_priority":
         return priorityLabel(action.priority);
       case "set_status":
@@ -78,18 +78,18 @@ export function useActionText(): (action: Action) => string {
       case "snooze":
         return formatDuration(action.duration_ms);
       case "set_field":
-        return `${humanize(action.field)} = ${action.value ?? t("common.none")}`;
+        return `${displayName("conversation_field", action.field)} = ${action.value ?? t("common.none")}`;
       case "assign_agent":
         return agentName(action.agent);
       case "assign_team":
-        return action.team;
+        return displayName("team", action.team);
       case "move_to_queue":
         return queueName(action.queue);
       case "start_conversation":
         return [
           action.subject,
           action.text,
-          action.account,
+          displayName("channel", action.account),
           queueName(action.queue),
           action.consent_field,
           action.open && t("automation.start.open"),
@@ -97,7 +97,7 @@ export function useActionText(): (action: Action) => string {
           .filter(Boolean)
           .join(" · ");
       case "call_webhook":
-        return action.webhook;
+        return settingName("webhook", action.webhook);
       case "notify":
         return [action.recipients.map(recipientName).join(", "), action.message].filter(Boolean).join(" · ");
       default:

@@ -1,6 +1,6 @@
 import { useTemplates } from "@/composer/templates/queries";
 import { TemplateEditor } from "@/composer/templates/TemplateEditor";
-import { useNames, useResources } from "@/data";
+import { displayName, useNames, useResources } from "@/data";
 import {
   Advanced,
   ChoiceField,
@@ -14,7 +14,7 @@ import {
 } from "@/forms";
 import { BROWSER_ZONE, TimeZoneField } from "@/forms/TimeZoneField";
 import { t } from "@/i18n";
-import { Banner, Card, ChannelIcon, humanize, TextField } from "@/ui";
+import { Banner, Card, ChannelIcon, TextField } from "@/ui";
 import { SendCard } from "./SendCard";
 
 function CampaignFields({ form, nameField }: EditorProps<"campaign">) {
@@ -69,7 +69,7 @@ function CampaignFields({ form, nameField }: EditorProps<"campaign">) {
           description={t("outbound.consent.field.hint")}
           items={fields
             .filter(({ resource }) => resource.type === "bool")
-            .map(({ name }) => ({ id: name, label: humanize(name) }))}
+            .map(({ name }) => ({ id: name, label: displayName("customer_field", name) }))}
           {...form.field("consent_field")}
         />
         {!form.value.consent_field && <Banner tone="warning">{t("outbound.consent.none")}</Banner>}

@@ -1,11 +1,11 @@
-import { Excerpt, ResourcePage } from "@/forms";
+import { Excerpt, ResourcePage, useSettingNames } from "@/forms";
 import { t } from "@/i18n";
 import { Card, TextField } from "@/ui";
 import { ActionEditor } from "../actions/ActionEditor";
 import { actionErrors, numberActions, useActionText } from "../actions/model";
 
 export function MacrosPage() {
-  const actionText = useActionText();
+  const actionText = useActionText(useSettingNames());
   return (
     <ResourcePage
       kind="macro"

@@ -3,7 +3,7 @@ import { useMutation } from "@tanstack/react-query";
 import { useState } from "react";
 import { useCompanyChoices } from "@/conditions/companies";
 import { useFields } from "@/conditions/fields";
-import { api, errorMessage, unwrap } from "@/data";
+import { api, displayName, errorMessage, unwrap } from "@/data";
 import {
   Actions,
   Advanced,
@@ -44,7 +44,9 @@ function availabilityText({ can_wait, open, staffed }: Schemas["Availability"]):
 
 function Outcome({ result, policy }: { result: Schemas["RuleTestResponse"]; policy: Policy }) {
   const { rule, queue, classification, agents, availability, failed } = result;
-  const skills = classification.required?.map(({ skill, level }) => `${skill} ≥ ${level}`).join(", ");
+  const skills = classification.required
+    ?.map(({ skill, level }) => `${displayName("skill", skill)} ≥ ${level}`)
+    .join(", ");
   const eligible = agents.toSorted().slice(0, AGENTS_SHOWN).join(", ") + (agents.length > AGENTS_SHOWN ? ", …" : "");
   return (
     <>

@@ -1,6 +1,6 @@
 import { useConditionDescriber } from "@/conditions";
 import { useCanInAllQueues } from "@/data";
-import { ResourcePage, useResourceList } from "@/forms";
+import { ResourcePage, useResourceList, useSettingNames } from "@/forms";
 import { t } from "@/i18n";
 import { formatDateTime } from "@/ui";
 import { numberActions, useActionText } from "../actions/model";
@@ -14,7 +14,7 @@ import { useBacklogReview } from "./useBacklogReview";
 export function RulesPage() {
   const rules = (useResourceList("automation_rule").data ?? []).map(({ resource }) => resource);
   const canTest = useCanInAllQueues("conversations:read");
-  const actionText = useActionText();
+  const actionText = useActionText(useSettingNames());
   const conditionText = useConditionDescriber(rules.map(({ conditions }) => conditions));
   const [dialog, review] = useBacklogReview();
   const page = (

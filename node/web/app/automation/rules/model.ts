@@ -1,10 +1,10 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { conditionErrors } from "@/conditions";
-import { api, keys, unwrap } from "@/data";
+import { api, displayName, keys, unwrap } from "@/data";
 import { inWorkspace } from "@/forms";
 import { t } from "@/i18n";
-import { formatDuration, humanize, statusLabel } from "@/ui";
+import { formatDuration, statusLabel } from "@/ui";
 import { actionErrors, HOUR_MS, requiredErrors } from "../actions/model";
 
 export type Rule = Schemas["AutomationRule"];
@@ -54,9 +54,9 @@ export function triggerText(trigger: Trigger): string {
     case "status_changed":
       return trigger.status ? about(statusLabel(trigger.status)) : label;
     case "tag_added":
-      return about(trigger.tag);
+      return about(trigger.tag && displayName("tag", trigger.tag));
     case "field_changed":
-      return about(humanize(trigger.field));
+      return about(displayName("conversation_field", trigger.field));
     default:
       return label;
   }

@@ -4,7 +4,7 @@ import { useState } from "react";
 import { allAddresses, emailOf } from "@/contacts/display";
 import { useContact } from "@/contacts/queries";
 import { VerificationMark } from "@/contacts/VerificationMark";
-import { api, unwrap } from "@/data";
+import { api, displayName, unwrap } from "@/data";
 import { t } from "@/i18n";
 import {
   Banner,
@@ -28,8 +28,10 @@ import { type ConversationDialogProps, FormDialog } from "./FormDialog";
 
 type Account = Schemas["ChannelAccountSummary"];
 
-const accountLabel = ({ name, channel }: Account) =>
-  name === channel ? channelLabel(channel) : `${channelLabel(channel)} (${name})`;
+function accountLabel({ name, channel }: Account): string {
+  const [label, type] = [displayName("channel", name), channelLabel(channel)];
+  return label === type ? type : `${type} (${label})`;
+}
 
 /** Chooses the channel account to send from, by name. */
 export function AccountSelect({ value, onChange }: { value?: Account; onChange: (name: string) => void }) {

@@ -1,6 +1,6 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { useState } from "react";
-import { api, customerName, unwrap, updateConversation, useResources } from "@/data";
+import { api, customerName, displayName, unwrap, updateConversation, useResources } from "@/data";
 import { t } from "@/i18n";
 import { Radio, RadioGroup, TextField } from "@/ui";
 import { isInternal, isPhoneCall } from "../access";
@@ -76,7 +76,7 @@ export function ResolveDialog({ conversation: current, onClose }: ConversationDi
           </Radio>
           {dispositions.map(({ name, resource }) => (
             <Radio key={name} value={name} description={resource.description}>
-              {name}
+              {displayName("disposition", name)}
             </Radio>
           ))}
         </RadioGroup>

@@ -1,8 +1,8 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useState } from "react";
-import { useResources } from "@/data";
+import { displayName, useResources } from "@/data";
 import { t } from "@/i18n";
-import { humanize, Radio, RadioGroup, Select, TextField } from "@/ui";
+import { Radio, RadioGroup, Select, TextField } from "@/ui";
 import type { RequiredQuestion } from "../required";
 import { FormDialog } from "./FormDialog";
 
@@ -15,7 +15,12 @@ interface InputProps {
 }
 
 function RequiredInput({ name, field, value, ...props }: InputProps) {
-  const common = { ...props, label: humanize(name), description: field?.description, isRequired: true };
+  const common = {
+    ...props,
+    label: displayName("conversation_field", name),
+    description: field?.description,
+    isRequired: true,
+  };
   const items =
     field?.type === "bool"
       ? (["yes", "no"] as const).map((id) => ({ id, label: t(`conversation.required.${id}`) }))
@@ -77,7 +82,7 @@ export function RequiredDialog({ conversations, fields, disposition, answer }: R
         <RadioGroup isRequired label={label} value={choice || null} onChange={setChoice}>
           {dispositions?.map(({ name, resource }) => (
             <Radio key={name} value={name} description={resource.description}>
-              {name}
+              {displayName("disposition", name)}
             </Radio>
           ))}
         </RadioGroup>

@@ -1,7 +1,16 @@
 import type { ConversationUpdate, Presence, Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { Layers, UsersRound } from "lucide-react";
-import { command, errorMessage, findTargets, serverNow, useDirectory, usePresence, useSession } from "@/data";
+import {
+  command,
+  displayName,
+  errorMessage,
+  findTargets,
+  serverNow,
+  useDirectory,
+  usePresence,
+  useSession,
+} from "@/data";
 import { t } from "@/i18n";
 import { Banner, Dialog, formatDuration, type PickerItem, PickerList, toast } from "@/ui";
 import { accessTo } from "../access";
@@ -92,10 +101,10 @@ export function TransferDialog({ conversation: current, onClose }: ConversationD
     // Teams do not affect routing, so they cannot take a live conversation.
     ...(live ? [] : teams).map(({ name }) => ({
       id: `team:${name}`,
-      label: name,
+      label: displayName("team", name),
       section: t("conversation.transfer.teams"),
       leading: <UsersRound width={24} />,
-      run: () => transfer(name, { team: name, assignee: null }),
+      run: () => transfer(displayName("team", name), { team: name, assignee: null }),
     })),
   ];
   return <ChoiceDialog title={t("conversation.action.transfer")} choices={choices} onClose={onClose} />;

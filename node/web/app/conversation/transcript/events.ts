@@ -39,7 +39,10 @@ function describeUpdate({ by, change }: Schemas["EntryContentUpdated"], names: N
     case "priority":
       return t("conversation.event.priority", { name, value: priorityLabel(change.value) });
     case "team":
-      return t(change.value ? "conversation.event.team" : "conversation.event.noTeam", { name, value: change.value });
+      return t(change.value ? "conversation.event.team" : "conversation.event.noTeam", {
+        name,
+        value: change.value && names.displayName("team", change.value),
+      });
     case "subject":
       return t("conversation.event.subject", { name });
     case "spam":
@@ -86,7 +89,7 @@ export function describeEvent(content: EntryContent, names: Names): string {
   const name = "agent" in content && content.agent ? names.agentName(content.agent) : "";
   switch (content.kind) {
     case "joined":
-      return t("conversation.event.assigned", { name: content.name ?? name });
+      return t("conversation.event.assigned", { name: names.member(content.agent)?.name ?? content.name ?? name });
     case "took_over":
       return t("conversation.event.tookOver", { name });
     case "left":
@@ -133,7 +136,7 @@ export function describeEvent(content: EntryContent, names: Names): string {
       return t("conversation.event.channel", { channel: channelLabel(content.channel) });
     case "sla":
       return t(`conversation.sla.${content.alert}`, {
-        policy: content.policy,
+        policy: names.displayName("sla", content.policy),
         metric: t(`conversation.sla.${content.metric}`),
       });
     case "merged":

@@ -9,18 +9,9 @@ import {
   UserRound,
   UsersRound,
 } from "lucide-react";
-import { useDirectory, useResources } from "@/data";
+import { displayName, namedChoices, useDirectory, useResources } from "@/data";
 import { t } from "@/i18n";
-import {
-  Avatar,
-  ChannelIcon,
-  channelLabel,
-  humanize,
-  type PickerItem,
-  PriorityIcon,
-  STATUS_ICONS,
-  statusLabel,
-} from "@/ui";
+import { Avatar, ChannelIcon, channelLabel, type PickerItem, PriorityIcon, STATUS_ICONS, statusLabel } from "@/ui";
 import { useViews } from "../views/queries";
 import { type FilterKey, splitList } from "./filter";
 
@@ -40,7 +31,6 @@ export function useFacets(): Facet[] {
   const tags = useResources("tag").data ?? [];
   const fields = useResources("conversation_field").data ?? [];
   const channels = (useViews().data ?? []).flatMap(({ kind, filter }) => (kind === "channel" && filter.channel) || []);
-  const named = ({ name }: { name: string }) => ({ id: name, label: name });
   return [
     {
       key: "status",
@@ -68,7 +58,7 @@ export function useFacets(): Facet[] {
       icon: MessagesSquare,
       items: channels.map((id) => ({ id, label: channelLabel(id), leading: <ChannelIcon channel={id} /> })),
     },
-    { key: "tag", label: t("inbox.filter.tag"), icon: Tag, multiple: true, items: tags.map(named) },
+    { key: "tag", label: t("inbox.filter.tag"), icon: Tag, multiple: true, items: namedChoices("tag", tags) },
     {
       key: "priority_min",
       label: t("inbox.filter.priority"),
@@ -84,18 +74,18 @@ export function useFacets(): Facet[] {
       icon: Layers,
       items: queues.map(({ queue, name }) => ({ id: queue, label: name })),
     },
-    { key: "team", label: t("inbox.filter.team"), icon: UsersRound, items: teams.map(named) },
+    { key: "team", label: t("inbox.filter.team"), icon: UsersRound, items: namedChoices("team", teams) },
     {
       key: "field",
       label: t("inbox.filter.field"),
       icon: ListChecks,
       items: fields.flatMap(({ name, resource }) =>
         resource.type === "bool"
-          ? [{ id: `${name}:true`, label: humanize(name) }]
+          ? [{ id: `${name}:true`, label: displayName("conversation_field", name) }]
           : (resource.choices ?? []).map((choice) => ({
               id: `${name}:${choice}`,
               label: choice,
-              section: humanize(name),
+              section: displayName("conversation_field", name),
             })),
       ),
     },

@@ -2,7 +2,7 @@ import type { Conversation } from "@kaiwa/sdk";
 import clsx from "clsx";
 import { memo } from "react";
 import { mostUrgentTarget, SlaCountdown } from "@/conversation/SlaCountdown";
-import { customerName, serverNow } from "@/data";
+import { customerName, serverNow, useNames } from "@/data";
 import { t } from "@/i18n";
 import {
   Avatar,
@@ -31,7 +31,8 @@ function Deadline({ conversation, isAlwaysShown }: { conversation: Conversation;
 /** A conversation in the list. `sort` is the list's order, whose value the row shows. */
 export const ConversationRow = memo(function ConversationRow({ sort, ...props }: RowProps & { sort: string }) {
   const { conversation, isCurrent, isSelected } = props;
-  const { channel, subject, priority, started_at_ms, assignee_name: assignee } = conversation;
+  const { channel, subject, priority, started_at_ms } = conversation;
+  const assignee = useNames().assigneeName(conversation);
   const { isUnread, link, checkbox } = useRow(props);
   const name = customerName(conversation);
   return (

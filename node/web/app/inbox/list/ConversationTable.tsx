@@ -45,9 +45,10 @@ function restoreFocus(button: HTMLElement | null) {
 
 const Cells = memo(function Cells(props: RowProps) {
   const { conversation } = props;
-  const { channel, subject, queue, priority, started_at_ms, assignee_name: assignee } = conversation;
+  const { channel, subject, queue, priority, started_at_ms } = conversation;
   const { isUnread, link, checkbox } = useRow(props);
-  const { queueName } = useNames();
+  const { queueName, assigneeName } = useNames();
+  const assignee = assigneeName(conversation);
   const target = mostUrgentTarget(conversation);
   // The link is the keyboard's way to open a row. The pointer can use any cell.
   const cell = (id: string) => ({ "data-column": id, onClick: link.onClick });

@@ -7,7 +7,7 @@ import { CallBadge, callStateOf } from "@/conversation/CallBadge";
 import { useHasDraft } from "@/conversation/drafts/drafts";
 import { attempt } from "@/conversation/operations";
 import { setUnread, useKeptUnread } from "@/conversation/unread";
-import { customerName, referenceOf, useSession } from "@/data";
+import { customerName, referenceOf, useNames, useSession } from "@/data";
 import { describePreview } from "@/data/callMarker";
 import { t } from "@/i18n";
 import { Badge, RelativeTime, StatusBadge, Tag } from "@/ui";
@@ -81,11 +81,12 @@ export function UnreadToggle({
 
 /** As many tags as fit. */
 export function Tags({ conversation: { tags } }: { conversation: Conversation }) {
+  const { displayName } = useNames();
   return (
-    <span className={styles.tags} title={tags?.join(", ")}>
+    <span className={styles.tags} title={tags?.map((tag) => displayName("tag", tag)).join(", ")}>
       {tags?.map((tag) => (
         <Tag key={tag} className={styles.tag}>
-          {tag}
+          {displayName("tag", tag)}
         </Tag>
       ))}
     </span>

@@ -2,7 +2,7 @@ import type { Conversation, ConversationUpdate } from "@kaiwa/sdk";
 import { Flag, TagIcon, UserRound, UsersRound } from "lucide-react";
 import { accessTo } from "@/conversation/access";
 import { attempt, updateWithUndo } from "@/conversation/operations";
-import { useDirectory, usePresence, useResources, useSession } from "@/data";
+import { displayName, useDirectory, usePresence, useResources, useSession } from "@/data";
 import { t } from "@/i18n";
 import { type Command, useCommandMenuOpen, useCommands } from "@/navigation/commands";
 import { PRIORITIES, priorityLabel } from "@/ui";
@@ -41,8 +41,8 @@ export function usePropertyCommands(current: Conversation, isActive: boolean): v
       ...teams.map(({ name }) => command("team", name, { team: name })),
       ...allTags
         .filter(({ name, resource }) => !resource.archived && !tags.includes(name))
-        .map(({ name }) => command("tag", name, { add_tags: [name] })),
-      ...tags.map((name) => command("untag", name, { remove_tags: [name] })),
+        .map(({ name }) => command("tag", displayName("tag", name), { add_tags: [name] })),
+      ...tags.map((name) => command("untag", displayName("tag", name), { remove_tags: [name] })),
     ],
     isActive && canUpdate,
   );

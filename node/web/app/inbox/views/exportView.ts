@@ -1,6 +1,6 @@
 import { saveFile } from "@/contacts/actions";
 import { toCsv } from "@/contacts/import/csv";
-import { api, customerName, referenceOf, unwrap } from "@/data";
+import { api, customerName, displayName, referenceOf, unwrap } from "@/data";
 import { t } from "@/i18n";
 import { channelLabel, priorityLabel, statusLabel, toast } from "@/ui";
 import type { Filter } from "../filters/filter";
@@ -22,8 +22,8 @@ export async function exportView(name: string, filter: Filter): Promise<void> {
     row.status ? statusLabel(row.status) : "",
     row.priority == null ? "" : priorityLabel(row.priority),
     row.assignee_name ?? "",
-    row.team ?? "",
-    row.tags?.join(", ") ?? "",
+    row.team ? displayName("team", row.team) : "",
+    row.tags?.map((tag) => displayName("tag", tag)).join(", ") ?? "",
     isoTime(row.started_at_ms),
     isoTime(row.updated_at_ms),
     `${location.origin}/conversations/${referenceOf(row)}`,

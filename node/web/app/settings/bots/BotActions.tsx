@@ -1,10 +1,11 @@
 import { useNavigate } from "@tanstack/react-router";
-import { ChartColumn, CircleUser, Copy, Ellipsis, Pause, Play, Trash2 } from "lucide-react";
+import { ChartColumn, CircleUser, Copy, Ellipsis, Pause, Pencil, Play, Trash2 } from "lucide-react";
 import { type ReactNode, useState } from "react";
 import { useCan } from "@/data";
 import {
   changeResources,
   DeleteDialog,
+  RenameDialog,
   type ResourceChange,
   refreshSettings,
   useAction,
@@ -13,7 +14,7 @@ import {
 } from "@/forms";
 import { t } from "@/i18n";
 import { Badge, IconButton, Menu, MenuItem, MenuTrigger } from "@/ui";
-import { type BotEntry, deleteDraft } from "./queries";
+import { type BotEntry, deleteDraft, useBots } from "./queries";
 
 const TONES = { live: "success", draft: "neutral", paused: "warning", idle: "warning" } as const;
 
@@ -31,14 +32,20 @@ async function deleteBot({ name, bot, flow, sharedWith }: BotEntry) {
   await refreshSettings();
 }
 
+function RenameBot({ entry: { name, label, type }, onClose }: { entry: BotEntry; onClose: () => void }) {
+  const description = type === "ivr" ? undefined : t("bots.name.hint");
+  return <RenameDialog kind="bot" others={useBots().data} value={label} {...{ name, description, onClose }} />;
+}
+
 /** The actions on a bot as a whole. `children` are additional menu items. */
 export function BotMenu({ entry, children }: { entry: BotEntry; children?: ReactNode }) {
-  const { name, bot, agent, type, status } = entry;
+  const { name, label, bot, agent, type, status } = entry;
   const { base } = usePageLocation();
   const navigate = useNavigate();
   const canReport = useCan("reports:read");
   const canEditProfile = useCan("members:write");
   const [, run] = useAction();
+  const [isRenaming, setRenaming] = useState(false);
   const [isDeleting, setDeleting] = useState(false);
   if (!useCanWrite("bot")) return null;
 
@@ -46,13 +53,16 @@ export function BotMenu({ entry, children }: { entry: BotEntry; children?: React
   const resource = { ...bot?.resource, enabled: isPaused };
   const toggle = () =>
     run(() => changeResources([{ kind: "bot", name, resource, expected_version: bot?.version }]), {
-      done: t(isPaused ? "bots.published" : "bots.paused", { name }),
+      done: t(isPaused ? "bots.published" : "bots.paused", { name: label }),
     });
   return (
     <>
       <MenuTrigger>
         <IconButton icon={Ellipsis} label={t("settings.moreActions")} />
         <Menu placement="bottom end">
+          <MenuItem icon={Pencil} onAction={() => setRenaming(true)}>
+            {t("settings.rename")}
+          </MenuItem>
           {bot && (
             <MenuItem icon={isPaused ? Play : Pause} onAction={toggle}>
               {t(isPaused ? "bots.resume" : "bots.pause")}
@@ -79,9 +89,10 @@ export function BotMenu({ entry, children }: { entry: BotEntry; children?: React
           </MenuItem>
         </Menu>
       </MenuTrigger>
+      {isRenaming && <RenameBot entry={entry} onClose={() => setRenaming(false)} />}
       {isDeleting && (
         <DeleteDialog
-          title={t("settings.delete", { name })}
+          title={t("settings.delete", { name: label })}
           target={bot ? { kind: "bot", name } : entry.flow && { kind: "flow", name }}
           onDelete={() => deleteBot(entry).then(() => navigate({ href: base, ignoreBlocker: true }))}
           onClose={() => setDeleting(false)}

@@ -48,13 +48,13 @@ function useResultColumns(): Column<BotEntry>[] {
   }));
 }
 
-function Name({ entry: { name, type, bot } }: { entry: BotEntry }) {
+function Name({ entry: { label, type, bot } }: { entry: BotEntry }) {
   const { queueName } = useNames();
   const queues = bot?.resource.queues?.map((queue) => queueName(queue)).join(", ");
   return (
     <ToneIcon icon={ICONS[type]} tone="accent">
       <span>
-        {name}
+        {label}
         <Excerpt>{[t(`bots.type.${type}`), queues].filter(Boolean).join(" · ")}</Excerpt>
       </span>
     </ToneIcon>
@@ -84,7 +84,7 @@ export function BotList({ entries }: { entries: BotEntry[] }) {
         items={entries}
         empty={t("bots.none", { names })}
         rowKey={({ name }) => name}
-        searchText={({ name }) => name}
+        searchText={({ label }) => label}
         href={(entry) => (entry.type === "ai" ? aiAgentPath(entry) : editPath(base, entry.name))}
         columns={[
           { label: t("common.name"), cell: (entry) => <Name entry={entry} /> },

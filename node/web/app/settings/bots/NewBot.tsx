@@ -5,8 +5,12 @@ import { useState } from "react";
 import { errorMessage, useDirectory } from "@/data";
 import {
   ChoicesField,
+  DISPLAY_NAME_MAX,
+  deriveName,
+  displayNameError,
   editPath,
   languageName,
+  nameCreated,
   QueuesField,
   refreshSettings,
   SettingsPage,
@@ -20,7 +24,6 @@ import { keepLanguages, renameStep } from "./flow/edits";
 import { type Flow, toGraph } from "./flow/model";
 import { BOT_DEFAULTS, type BotEntry, draftOf, revisionOf, saveDraft } from "./queries";
 
-export const NAME_MAX_BYTES = 64;
 const TEMPLATES = [
   ["answers", BookOpen],
   ["opening-hours", Moon],
@@ -69,6 +72,9 @@ export function translateNames(template: Flow): Flow {
   }, template);
 }
 
+/** Returns the permanent names that bots, IVRs and their flows have. */
+export const namesOf = (entries: BotEntry[]) => entries.flatMap(({ name, flow }) => [name, flow?.name ?? name]);
+
 function CreateDialog({ entries }: { entries: BotEntry[] }) {
   const { base, search } = usePageLocation();
   const navigate = useNavigate();
@@ -78,7 +84,8 @@ function CreateDialog({ entries }: { entries: BotEntry[] }) {
   const [input, setInput] = useState("");
   const [languages, setLanguages] = useState<string[]>([language]);
   const [chosenQueues, setQueues] = useState<string[]>();
-  const name = input.trim();
+  const people = directory?.agents.filter(({ bot }) => !bot) ?? [];
+  const name = deriveName("bot", input.trim(), namesOf(entries));
   const served = entries.flatMap(({ bot, status }) => (status === "live" && bot?.resource.queues) || []);
   const unserved = directory?.queues.map(({ queue }) => queue).filter((queue) => !served.includes(queue));
   // A rating is asked for at the end of a conversation, so that bot must not greet new customers.
@@ -92,18 +99,11 @@ function CreateDialog({ entries }: { entries: BotEntry[] }) {
       const flow = copy?.flow ?? (sample ? keepLanguages(translateNames(toGraph(sample)), languages) : toGraph(blank));
       const bot = { ...BOT_DEFAULTS, ...copy?.bot, flow: name, queues };
       await saveDraft(name, { bot, flow, revision: revisionOf({}) }, 0);
+      await nameCreated("bot", name, input.trim());
       await navigate({ href: editPath(base, name), replace: true });
     },
     onError: refreshSettings,
   });
-
-  function nameError() {
-    if (!name) return t("settings.required");
-    if (new Blob([name]).size > NAME_MAX_BYTES) return t("settings.nameTooLong");
-    const isPerson = directory?.agents.some((agent) => !agent.bot && agent.name === name);
-    const isBot = entries.some((entry) => entry.name === name || entry.flow?.name === name);
-    return isPerson || isBot ? t("settings.nameTaken") : null;
-  }
 
   return (
     <Dialog
@@ -126,7 +126,8 @@ function CreateDialog({ entries }: { entries: BotEntry[] }) {
         description={t("bots.name.hint")}
         autoFocus
         autoComplete="off"
-        validate={nameError}
+        maxLength={DISPLAY_NAME_MAX}
+        validate={(text) => displayNameError("bot", text, [...entries, ...people])}
         value={input}
         onChange={setInput}
       />

@@ -1,6 +1,6 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
-import { api, keys, unwrap, useDirectory } from "@/data";
+import { api, displayName, keys, unwrap, useDirectory } from "@/data";
 import { type Item, inWorkspace, useResourceList } from "@/forms";
 import { type Flow, toGraph } from "./flow/model";
 import { type Route, routesOf } from "./ivr/routes";
@@ -18,6 +18,8 @@ export type Draft = {
 /** Everything that is stored under the name of a bot or an IVR. */
 export interface BotEntry {
   name: string;
+  /** The name that staff and customers see. */
+  label: string;
   type: "flow" | "ai" | "webhook" | "ivr";
   status: "draft" | "live" | "paused" | "idle";
   bot?: Item<"bot">;
@@ -67,11 +69,13 @@ export function useBots() {
     const bot = bots.data?.find((item) => item.name === name);
     const draft = drafts.data?.find((item) => item.name === name);
     const flow = flows.data?.find((item) => item.name === (bot ? bot.resource.flow : name));
-    const agent = agents?.find((item) => item.bot && item.name === name);
+    const label = displayName("bot", name);
+    const agent = agents?.find((item) => item.bot && item.name === label);
     if (!bot && (flow?.resource.voice || (draft && "routes" in draft.content))) {
       const routes = routesOf(name, lines.data ?? []);
       return {
         name,
+        label,
         type: "ivr",
         status: routes.length ? "live" : flow ? "idle" : "draft",
         flow,
@@ -82,7 +86,7 @@ export function useBots() {
     }
     if (!bot) {
       const type = !draft || "flow" in draft.content ? "flow" : "ai";
-      return { name, type, status: "draft", flow, draft, sharedWith: [] };
+      return { name, label, type, status: "draft", flow, draft, sharedWith: [] };
     }
     const { url, enabled, queues, ai_agent } = bot.resource;
     const isDeployed = agent ? !agent.disabled : Boolean(queues?.length);
@@ -90,6 +94,7 @@ export function useBots() {
       !url && resource.flow === flow?.name && resource.ai_agent === ai_agent;
     return {
       name,
+      label,
       type: url ? "webhook" : ai_agent ? "ai" : "flow",
       status: enabled === false ? "paused" : isDeployed ? "live" : "idle",
       bot,
@@ -103,7 +108,8 @@ export function useBots() {
   const unused = flows.data?.filter(({ name }) => !bots.data?.some(({ resource }) => resource.flow === name));
   const items = bots.data && drafts.data && lines.data && unused && [...bots.data, ...drafts.data, ...unused];
   return {
-    data: items && [...new Set(items.map(({ name }) => name))].sort((a, b) => a.localeCompare(b)).map(entryOf),
+    data:
+      items && [...new Set(items.map(({ name }) => name))].map(entryOf).sort((a, b) => a.label.localeCompare(b.label)),
     /** False while `data` comes from the cache. */
     isCurrent: queries.every((query) => query.isFetchedAfterMount),
     error: queries.find((query) => query.error)?.error,

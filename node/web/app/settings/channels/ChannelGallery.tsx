@@ -11,6 +11,7 @@ import {
   siX,
   siXmpp,
 } from "simple-icons";
+import { displayName, labelOf, useDirectory } from "@/data";
 import {
   Actions,
   editPath,
@@ -67,18 +68,25 @@ export function ChannelGallery() {
   const { base, title } = usePageLocation();
   const canWrite = useCanWrite("channel");
   const accounts = useResourceList("channel");
+  useDirectory();
   const services = useServices();
   const messaging = useAccounts();
   const widgets = useResourceList("widget").data ?? [];
   const lines = useResourceList("voice_line").data ?? [];
   const status = <Badge>{t("resources.channel.configured")}</Badge>;
   const rows = [
-    ...widgets.map(({ name }) => ({ name, channel: "web_chat", href: editPath("/settings/widgets", name), status })),
-    ...(accounts.data ?? []).map(({ name, resource: { channel, email, driver } }) => {
+    ...widgets.map((widget) => ({
+      name: labelOf("widget", widget),
+      channel: "web_chat",
+      href: editPath("/settings/widgets", widget.name),
+      status,
+    })),
+    ...(accounts.data ?? []).map(({ name, display_name, resource: { channel, email, driver } }) => {
+      const label = displayName("channel", name);
       const account = messaging.data?.find((one) => one.name === name);
       const isService = services.data?.some(({ id }) => id === driver?.name);
       return {
-        name: email?.address ?? (account?.profile?.name ? `${account.profile.name} (${name})` : name),
+        name: display_name ?? email?.address ?? (account?.profile?.name ? `${account.profile.name} (${label})` : label),
         channel,
         href: email ? pathOf(name) : isService ? accountPath(name) : editPath(base, name),
         status: isService ? (
@@ -88,8 +96,8 @@ export function ChannelGallery() {
         ),
       };
     }),
-    ...lines.map(({ name }) => ({
-      name,
+    ...lines.map(({ name, display_name }) => ({
+      name: labelOf("voice_line", { name, display_name }),
       channel: "voice",
       href: editPath("/settings/phone-lines", name),
       status: <LineBadge name={name} />,

@@ -9,7 +9,6 @@ export function TagsPage() {
       kind="tag"
       newLabel={t("resources.tag.new")}
       initial={{}}
-      validateName={(name) => name.includes(",") && t("resources.tag.comma")}
       columns={[
         descriptionColumn(),
         {

@@ -25,7 +25,7 @@ export function CredentialsPage() {
                 label={t("schema.value")}
                 description={saved && t("resources.secret.valueHint")}
                 multiline
-                isRequired
+                isRequired={!saved}
                 autoComplete="off"
                 spellCheck="false"
                 {...form.text("value")}

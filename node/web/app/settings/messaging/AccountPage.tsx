@@ -1,16 +1,17 @@
 import { useMutation } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
-import { Ellipsis, Pause, Play, RefreshCw, SlidersHorizontal, Trash2 } from "lucide-react";
+import { Ellipsis, Pause, Pencil, Play, RefreshCw, SlidersHorizontal, Trash2 } from "lucide-react";
 import { useState } from "react";
 import { describeTemplate, TemplateStatus } from "@/composer/templates/labels";
 import { useTemplates } from "@/composer/templates/queries";
-import { errorMessage } from "@/data";
+import { displayName, errorMessage, useDirectory } from "@/data";
 import {
   Actions,
   changeResources,
   Excerpt,
   editPath,
   ItemTable,
+  RenameDialog,
   SettingsPage,
   useAction,
   useCanWrite,
@@ -171,9 +172,11 @@ function TemplatesCard({ name }: { name: string }) {
 
 function AccountActions({ account: { name, paused } }: { account: Account }) {
   const navigate = useNavigate();
+  const [isRenaming, setRenaming] = useState(false);
   const [isConfirming, setConfirming] = useState(false);
   const canEdit = useCanWrite("channel");
-  const saved = useResourceList("channel").data?.find((item) => item.name === name);
+  const accounts = useResourceList("channel").data;
+  const saved = accounts?.find((item) => item.name === name);
   const [, run] = useAction();
   function togglePause() {
     if (!saved) return;
@@ -191,6 +194,11 @@ function AccountActions({ account: { name, paused } }: { account: Account }) {
               {t(paused ? "messaging.resume" : "messaging.pause")}
             </MenuItem>
           )}
+          {canEdit && (
+            <MenuItem icon={Pencil} onAction={() => setRenaming(true)}>
+              {t("settings.rename")}
+            </MenuItem>
+          )}
           <MenuItem icon={SlidersHorizontal} href={editPath(LIST_PATH, name)}>
             {t("settings.advanced")}
           </MenuItem>
@@ -201,6 +209,15 @@ function AccountActions({ account: { name, paused } }: { account: Account }) {
           )}
         </Menu>
       </MenuTrigger>
+      {isRenaming && (
+        <RenameDialog
+          kind="channel"
+          name={name}
+          value={displayName("channel", name)}
+          others={accounts}
+          onClose={() => setRenaming(false)}
+        />
+      )}
       <ConfirmDialog
         isDanger
         title={t("messaging.delete")}
@@ -220,13 +237,14 @@ export function AccountPage({ name }: { name: string }) {
   const { search } = usePageLocation();
   const setup = (["webhook", "test"] as const).find((step) => step === search.get("setup"));
   const { data: account, error, refetch } = useAccount(name);
+  const chosenName = useDirectory().data?.display_names?.channel?.[name];
   const services = useServices();
   const service = services.data?.find(({ id }) => id === account?.service);
   if (!account || !service) {
     const failure = error ?? services.error;
     const retry = () => Promise.all([refetch(), services.refetch()]);
     return (
-      <SettingsPage title={name} back={LIST_PATH}>
+      <SettingsPage title={displayName("channel", name)} back={LIST_PATH}>
         {failure ? <ErrorState error={failure} onRetry={retry} /> : <SkeletonRows count={4} />}
       </SettingsPage>
     );
@@ -235,7 +253,11 @@ export function AccountPage({ name }: { name: string }) {
   const path = accountPath(name);
   return (
     <SettingsPage
-      title={setup ? t("messaging.connect", { service: service.title }) : profile?.name || name}
+      title={
+        setup
+          ? t("messaging.connect", { service: service.title })
+          : chosenName || profile?.name || displayName("channel", name)
+      }
       back={LIST_PATH}
       actions={!setup && <AccountActions account={account} />}
     >

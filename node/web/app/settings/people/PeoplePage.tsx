@@ -1,6 +1,6 @@
 import { useNavigate } from "@tanstack/react-router";
 import { Ellipsis, UserPlus } from "lucide-react";
-import { useCan, useNames } from "@/data";
+import { displayName, useCan, useNames } from "@/data";
 import { Excerpt, ItemTable, Loaded, SettingsPage, usePageLocation } from "@/forms";
 import { t } from "@/i18n";
 import { NotFoundPage } from "@/navigation/StatusPages";
@@ -10,7 +10,7 @@ import { roleName } from "./access";
 import { changesAnyone } from "./history";
 import { InviteDialog } from "./InviteDialog";
 import { PersonEditor } from "./PersonEditor";
-import { PersonLabel, PersonStatus, personStatus } from "./PersonLabel";
+import { PersonLabel, PersonStatus, personName, personStatus } from "./PersonLabel";
 import { isAllRestricted, isBot, type Person, personPath, usePeople, useWithPresence } from "./queries";
 import { SharedInboxOffer } from "./SharedInboxOffer";
 
@@ -20,15 +20,16 @@ function PeopleTable({ people }: { people: Person[] }) {
   const withPresence = useWithPresence();
   const roleOf = ({ settings }: Person) => (isBot(settings) ? t("people.bot") : roleName(settings.role));
   const queuesOf = ({ settings }: Person) => settings.queues?.map(queueName).sort().join(", ");
+  const teamsOf = (teams: string[] = []) => teams.map((team) => displayName("team", team));
   function searchText(person: Person) {
-    const { name, teams, skills = {} } = person.settings;
+    const { teams, skills = {} } = person.settings;
     return [
-      name,
+      personName(person),
       person.account.email,
       roleOf(person),
-      teams,
+      teamsOf(teams),
       queuesOf(person),
-      Object.keys(skills),
+      Object.keys(skills).map((skill) => displayName("skill", skill)),
       personStatus(person).text,
     ].join(" ");
   }
@@ -44,7 +45,7 @@ function PeopleTable({ people }: { people: Person[] }) {
         { label: t("people.role"), cell: roleOf, isSecondary: true },
         {
           label: t("people.teams"),
-          cell: ({ settings }) => <Excerpt>{settings.teams?.join(", ") || "–"}</Excerpt>,
+          cell: ({ settings }) => <Excerpt>{teamsOf(settings.teams).join(", ") || "–"}</Excerpt>,
           isSecondary: true,
         },
         {

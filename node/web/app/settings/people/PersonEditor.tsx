@@ -26,7 +26,7 @@ import type { AuditRecord } from "../privacy/auditEvents";
 import { AccountCard } from "./AccountCard";
 import { RoleField, useDefaultRole } from "./access";
 import { changesPerson, undoOf } from "./history";
-import { LivePersonStatus } from "./PersonLabel";
+import { LivePersonStatus, personName } from "./PersonLabel";
 import { PublicProfileCard } from "./PublicProfileCard";
 import { AGENT, type AgentSettings, isBot, type Person, personPath, SHARED_ROLE } from "./queries";
 import { CapacityFields, DEFAULT_CAPACITY, MembershipFields, SkillFields } from "./RoutingFields";
@@ -179,7 +179,7 @@ export function PersonEditor({ person }: { person?: Person }) {
     </>
   );
   return (
-    <SettingsPage title={person?.settings.name ?? t("people.add")} back={base} actions={actions}>
+    <SettingsPage title={person ? personName(person) : t("people.add")} back={base} actions={actions}>
       {isBotAgent && (
         <Banner
           tone="info"

@@ -1,15 +1,21 @@
 import { statusName, statusOf } from "@/agent/status";
+import { displayName } from "@/data";
 import { t } from "@/i18n";
 import { Avatar, Badge } from "@/ui";
 import styles from "./People.module.css";
 import { isBot, type Person, useWithPresence } from "./queries";
 
-export function PersonLabel({ person: { settings, account } }: { person: Person }) {
+export const personName = ({ settings }: Person) =>
+  isBot(settings) ? displayName("bot", settings.name) : settings.name;
+
+export function PersonLabel({ person }: { person: Person }) {
+  const { settings, account } = person;
+  const name = personName(person);
   return (
     <span className={styles.person}>
-      <Avatar name={settings.name} size="md" kind={isBot(settings) ? "bot" : "person"} />
+      <Avatar name={name} size="md" kind={isBot(settings) ? "bot" : "person"} />
       <span>
-        {settings.name} {account.email && <small>{account.email}</small>}
+        {name} {account.email && <small>{account.email}</small>}
       </span>
     </span>
   );

@@ -81,6 +81,7 @@ export function RolesPage() {
       kind="role"
       newLabel={t("people.roles.new")}
       list={list}
+      reservedNames={query.data.flatMap(({ name, built_in }) => (built_in ? name : []))}
       initial={{ permissions: builtIn(search.get("from") ?? "agent")?.permissions ?? [] }}
       describe={({ description = "", permissions }) => [
         [t("people.description"), description],

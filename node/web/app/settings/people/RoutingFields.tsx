@@ -1,6 +1,6 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
-import { api, keys, unwrap, useCan, useDirectory } from "@/data";
+import { api, displayName, keys, namedChoices, unwrap, useCan, useDirectory } from "@/data";
 import { ChoicesField, FieldRow, Hint, NumberField, type Scope } from "@/forms";
 import { t } from "@/i18n";
 import { Checkbox } from "@/ui";
@@ -106,7 +106,7 @@ export function SkillFields({ form }: { form: Scope<AgentSettings> }) {
     <>
       <ChoicesField
         label={t("people.skills")}
-        items={defined?.map((id) => ({ id, label: id })) ?? []}
+        items={namedChoices("skill", defined)}
         isDisabled={!form.canEdit}
         value={chosen}
         onChange={(names) =>
@@ -118,7 +118,7 @@ export function SkillFields({ form }: { form: Scope<AgentSettings> }) {
           {chosen.map((skill) => (
             <NumberField
               key={skill}
-              label={t("people.skills.level", { skill })}
+              label={t("people.skills.level", { skill: displayName("skill", skill) })}
               min={1}
               max={10}
               {...form.at("skills").field(skill)}

@@ -1,5 +1,5 @@
 import type { Permission, Schemas } from "@kaiwa/sdk";
-import { useSession } from "@/data";
+import { displayName, useSession } from "@/data";
 import { FieldGroup } from "@/forms";
 import { isMessageKey, t } from "@/i18n";
 import { Checkbox, Select } from "@/ui";
@@ -41,8 +41,7 @@ const PERMISSIONS = Object.keys(GROUP_OF) as Permission[];
 export const permissionLabel = (permission: Permission) => t(`people.permission.${permission}`);
 
 export function roleName(name = "agent"): string {
-  const key = `people.role.${name}`;
-  return isMessageKey(key) ? t(key) : name;
+  return displayName("role", name);
 }
 
 export function roleDescription({ name, description }: Schemas["RoleSummary"]): string {

@@ -1,5 +1,7 @@
 /** The settings that decide what callers to a line hear. */
+
 import type { Schemas } from "@kaiwa/sdk";
+import { namedChoices } from "@/data";
 import {
   ChoiceField,
   COMMON_LANGUAGES,
@@ -69,7 +71,7 @@ export function IncomingCard({ form }: LineProps) {
         isOptional
         label={t("phoneLines.ivr")}
         placeholder={t("phoneLines.ivr.none")}
-        items={flows.map(({ name }) => ({ id: name, label: name }))}
+        items={namedChoices("flow", flows)}
         {...ivr.field("flow")}
       />
       {numbers.length > 0 && (

@@ -36,7 +36,7 @@ function NewLine({ form, nameField }: EditorProps<"voice_line">) {
   );
 }
 
-function LineSettings({ form, name, saved }: EditorProps<"voice_line">) {
+function LineSettings({ form, name, nameField, saved }: EditorProps<"voice_line">) {
   const install = (
     <LinkButton size="sm" href={setupPath(name, "install")}>
       {t("phoneLines.install.open")}
@@ -44,6 +44,7 @@ function LineSettings({ form, name, saved }: EditorProps<"voice_line">) {
   );
   return (
     <>
+      <Card>{nameField}</Card>
       <IncomingCard form={form} />
       <SpeechCard form={form} />
       <VoicemailCard form={form} />

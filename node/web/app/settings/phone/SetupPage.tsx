@@ -1,6 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { Download } from "lucide-react";
 import { saveFile } from "@/contacts/actions";
+import { labelOf } from "@/data";
 import { Actions, Advanced, editPath, FieldGroup, Hint, Loaded, SettingsPage, useResourceList } from "@/forms";
 import { t } from "@/i18n";
 import { Button, Card, LinkButton } from "@/ui";
@@ -84,10 +85,11 @@ function Install({ name, trunk }: { name: string; trunk?: Schemas["SipTrunk"] | 
 /** The steps of the wizard after a line is saved. */
 export function SetupPage({ name, step }: { name: string; step: "install" | "test" }) {
   const settings = editPath(LIST_PATH, name);
-  const trunk = useResourceList("voice_line").data?.find((line) => line.name === name)?.resource.trunk;
+  const line = useResourceList("voice_line").data?.find((line) => line.name === name);
+  const trunk = line?.resource.trunk;
   const isLast = step === "test";
   return (
-    <SettingsPage title={name} back={LIST_PATH}>
+    <SettingsPage title={labelOf("voice_line", line ?? { name })} back={LIST_PATH}>
       <Steps current={step} />
       {isLast ? (
         <>

@@ -1,6 +1,6 @@
 import { useMutation, useQuery } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
-import { Ellipsis, Trash2 } from "lucide-react";
+import { Ellipsis, Pencil, Trash2 } from "lucide-react";
 import { type ComponentProps, useEffect, useState } from "react";
 import { queryClient } from "@/data";
 import {
@@ -10,6 +10,8 @@ import {
   History,
   type Impact,
   Loaded,
+  RenameDialog,
+  type RenameProps,
   SettingsForm,
   SettingsPage,
   type Target,
@@ -116,21 +118,30 @@ interface DeleteMenuProps {
   /** The parts of the draft that refer to the item. */
   usedBy?: Impact[];
   onDelete: () => void;
+  /** Adds Rename to the menu. */
+  rename?: RenameProps;
 }
 
 /** Deletes an item from the draft, after saying what that affects. */
-export function DeleteMenu({ name, effect, target, usedBy, onDelete }: DeleteMenuProps) {
+export function DeleteMenu({ name, effect, target, usedBy, onDelete, rename }: DeleteMenuProps) {
+  const [isRenaming, setRenaming] = useState(false);
   const [isAsking, setAsking] = useState(false);
   return (
     <>
       <MenuTrigger>
         <IconButton icon={Ellipsis} label={t("settings.moreActions")} />
         <Menu placement="bottom end">
+          {rename && (
+            <MenuItem icon={Pencil} onAction={() => setRenaming(true)}>
+              {t("settings.rename")}
+            </MenuItem>
+          )}
           <MenuItem isDanger icon={Trash2} onAction={() => setAsking(true)}>
             {t("common.delete")}
           </MenuItem>
         </Menu>
       </MenuTrigger>
+      {rename && isRenaming && <RenameDialog {...rename} onClose={() => setRenaming(false)} />}
       {isAsking && (
         <DeleteDialog
           title={t("settings.delete", { name })}

@@ -1,4 +1,5 @@
 import type { Schemas } from "@kaiwa/sdk";
+import { displayName } from "@/data";
 import { type Impact, usedBy } from "@/forms";
 import { locale, t } from "@/i18n";
 
@@ -31,6 +32,8 @@ export const POLICY_PATHS = {
 export const SIMULATION_PATH = "/automation/simulation";
 
 export const nameOf = (item?: { name: string }) => item?.name || t("policy.untitled");
+
+export const slaName = (sla?: { name: string }) => (sla?.name ? displayName("sla", sla.name) : nameOf(sla));
 
 /** Lists queues or calendars in alphabetical order, in a form that pickers accept. */
 export function choicesOf(items: Record<string, { name: string }>) {
@@ -65,9 +68,13 @@ export function subjectsOf(policy: Policy): Subject[] {
   });
   return [
     ...(["calendars", "queues", "rules", "slas"] as const).flatMap((part) =>
-      Object.entries<{ name: string }>(policy[part]).map(([key, item]) => subject(part, item, key, nameOf(item))),
+      Object.entries<{ name: string }>(policy[part]).map(([key, item]) =>
+        subject(part, item, key, part === "slas" ? slaName(item) : nameOf(item)),
+      ),
     ),
-    ...Object.entries(policy.skills).map(([name, description]) => subject("skills", description, name, name)),
+    ...Object.entries(policy.skills).map(([name, description]) =>
+      subject("skills", description, name, displayName("skill", name)),
+    ),
     subject("fallback", policy.fallback),
     subject("routing", policy.routing),
   ];
@@ -87,7 +94,7 @@ export function usersOf(policy: Policy, target: { id: string } | { skill: string
   return [
     ...usedBy("queue", Object.values(policy.queues).filter(refers).map(nameOf)),
     ...usedBy("routing_rule", refers(policy.fallback) ? [...rules, t("policy.subject.fallback")] : rules),
-    ...usedBy("sla", policy.slas.filter(refers).map(nameOf)),
+    ...usedBy("sla", policy.slas.filter(refers).map(slaName)),
   ];
 }
 

@@ -1,5 +1,7 @@
 /** Each setting is defined once, with its control and its wording, so that the form and the review cannot disagree. */
+
 import { type ReactNode, useState } from "react";
+import { displayName, namedChoices } from "@/data";
 import {
   AgentField,
   type Binding,
@@ -176,14 +178,12 @@ export const reference = (name: FieldName, part: "queues" | "calendars" | "skill
         errorMessage={props.errorMessage && (props.value ? props.errorMessage : t("policy.error.select"))}
         isOptional={Boolean(empty)}
         placeholder={empty && t(empty)}
-        items={
-          part === "skills" ? Object.keys(policy.skills).map((id) => ({ id, label: id })) : choicesOf(policy[part])
-        }
+        items={part === "skills" ? namedChoices("skill", Object.keys(policy.skills)) : choicesOf(policy[part])}
       />
     ),
     (id, { policy }) => {
       if (!id) return empty ? t(empty) : "";
-      return part === "skills" ? id : nameOf(policy[part][id]);
+      return part === "skills" ? displayName("skill", id) : nameOf(policy[part][id]);
     },
   );
 

@@ -1,3 +1,4 @@
+import { displayName } from "@/data";
 import { kindName } from "@/forms/kinds";
 import { isMessageKey, t } from "@/i18n";
 import { humanize } from "@/ui";
@@ -25,7 +26,15 @@ export function actorName(by: string | null, agentName: (id: string) => string):
 function detailOf({ action, from, to }: AuditRecord): string | undefined {
   if (action === "change_role") return [from, to].map((role) => roleName(String(role))).join(" → ");
   if (action === "change_teams")
-    return [from, to].map((teams) => [teams].flat().join(", ") || t("common.none")).join(" → ");
+    return [from, to]
+      .map(
+        (teams) =>
+          [teams ?? []]
+            .flat()
+            .map((team) => displayName("team", String(team)))
+            .join(", ") || t("common.none"),
+      )
+      .join(" → ");
   // Several routes share an action, so the record names the request.
   if (typeof to === "string" && /^[A-Z]+ \//.test(to)) return to.replace("/v1/admin/tenants/{tenant}", "…");
   return action.startsWith("sign_in") ? / from (\S+)$/.exec(String(to))?.[1] : undefined;
@@ -43,6 +52,8 @@ export function describeRecord(record: AuditRecord, agentName: (id: string) => s
   // The target is a kind and a name in backticks.
   const reviewed = action === "confirm_access" && /^(.+?) `(.*)`$/.exec(name);
   if (reviewed) [kind, name] = [String(reviewed[1]).toLowerCase().replaceAll(" ", "_"), String(reviewed[2])];
+  const renamed = kind === "display_name" && /^(.+?)\/(.*)$/.exec(name);
+  if (renamed) [kind, name] = [String(renamed[1]), String(renamed[2])];
   // The target is a conversation and a grant, whose ID is an agent's or starts with its type.
   const grant = action.endsWith("_grant") ? (name.split(" ")[1] ?? "") : "";
   if (grant.startsWith("agt_")) name = agentName(grant);
@@ -57,7 +68,7 @@ export function describeRecord(record: AuditRecord, agentName: (id: string) => s
     record,
     category,
     actor: actorName(record.by, agentName),
-    text: isMessageKey(key) ? t(key, values) : humanize(action),
+    text: renamed ? t("audit.renamed", values) : isMessageKey(key) ? t(key, values) : humanize(action),
     detail: detailOf(record),
   };
 }

@@ -1,5 +1,6 @@
 import { Plus } from "lucide-react";
 import { useState } from "react";
+import { namedChoices, useNames } from "@/data";
 import { Excerpt, Hint, ItemTable, usePageLocation } from "@/forms";
 import { t } from "@/i18n";
 import { Button, Dialog, EmptyState, TextField } from "@/ui";
@@ -28,7 +29,6 @@ function NewSkillDialog({ onClose }: { onClose: () => void }) {
       <TextField
         autoFocus
         label={t("common.name")}
-        description={t("policy.skill.name.hint")}
         validate={(name) => nameError(name, Object.hasOwn(policy.skills, name.trim()))}
         value={name}
         onChange={setName}
@@ -42,13 +42,16 @@ export function SkillsPage() {
   const { title, icon } = usePageLocation();
   const { policy, form, update, canEdit } = usePolicyDraft();
   const agents = useAgents() ?? [];
+  const { displayName } = useNames();
+  const labelOf = (skill: string) => displayName("skill", skill);
+  const skills = Object.keys(policy.skills);
   const [isAdding, setAdding] = useState(false);
   const holders = (skill: string) => agents.flatMap(({ settings }) => (settings.skills?.[skill] ? settings.name : []));
   const description = (skill: string) =>
     canEdit ? (
       <TextField
         size="sm"
-        aria-label={`${t("policy.skill.description")}: ${skill}`}
+        aria-label={`${t("policy.skill.description")}: ${labelOf(skill)}`}
         value={policy.skills[skill]}
         onChange={form.at("skills").at(skill).set}
       />
@@ -58,7 +61,8 @@ export function SkillsPage() {
   const menu = (skill: string) =>
     canEdit && (
       <DeleteMenu
-        name={skill}
+        name={labelOf(skill)}
+        rename={{ kind: "skill", name: skill, value: labelOf(skill), others: skills.map((name) => ({ name })) }}
         effect={t("policy.skill.delete")}
         target={{ kind: "skill", name: skill }}
         usedBy={usersOf(policy, { skill })}
@@ -77,12 +81,12 @@ export function SkillsPage() {
     >
       <ItemTable
         label={title}
-        items={Object.keys(policy.skills).sort()}
+        items={namedChoices("skill", skills).map(({ id }) => id)}
         rowKey={String}
-        searchText={String}
+        searchText={labelOf}
         empty={<EmptyState icon={icon} title={t("policy.skill.empty")} description={t("policy.skill.empty.hint")} />}
         columns={[
-          { label: t("common.name"), cell: String },
+          { label: t("common.name"), cell: labelOf },
           { label: t("policy.skill.description"), cell: description },
           {
             label: t("policy.members"),

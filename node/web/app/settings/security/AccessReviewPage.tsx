@@ -10,6 +10,7 @@ import {
   useAction,
   useAuthorName,
   usePageLocation,
+  useSettingNames,
 } from "@/forms";
 import { pathOf } from "@/forms/dependents";
 import { t } from "@/i18n";
@@ -29,6 +30,7 @@ function Status({ item: { kind, is_stopped } }: { item: Item }) {
 export function AccessReviewPage() {
   const { title, icon } = usePageLocation();
   const authorName = useAuthorName();
+  const settingName = useSettingNames();
   const query = useAccessReview(0);
   const [dialog, run] = useAction();
 
@@ -70,7 +72,7 @@ export function AccessReviewPage() {
                 label: t("common.name"),
                 cell: ({ name, kind, author }) => (
                   <>
-                    {name}
+                    {kind.endsWith("api_key") ? name : settingName(kind, name)}
                     <Excerpt>{t("settings.review.origin", { kind: kindName(kind), name: authorName(author) })}</Excerpt>
                   </>
                 ),

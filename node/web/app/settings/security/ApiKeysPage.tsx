@@ -2,7 +2,7 @@ import type { Permission, Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { Ellipsis, Plus } from "lucide-react";
 import { useState } from "react";
-import { api, keys, unwrap, useCan } from "@/data";
+import { api, displayName, keys, namedChoices, unwrap, useCan } from "@/data";
 import {
   ChoicesField,
   CopyField,
@@ -95,7 +95,7 @@ function CreateDialog({ onIssued, onClose }: KeyDialogProps) {
         <ChoicesField
           label={t("security.key.teams")}
           placeholder={t("people.team.unlimited")}
-          items={limiting.map(({ name }) => ({ id: name, label: name }))}
+          items={namedChoices("team", limiting)}
           value={teams}
           onChange={setTeams}
         />
@@ -221,7 +221,7 @@ export function ApiKeysPage() {
                 cell: (key) => (
                   <>
                     {key.scopes.map(permissionLabel).join(" · ")}
-                    <Excerpt>{key.teams.join(", ")}</Excerpt>
+                    <Excerpt>{key.teams.map((team) => displayName("team", team)).join(", ")}</Excerpt>
                   </>
                 ),
                 isSecondary: true,

@@ -1,5 +1,7 @@
+import { useState } from "react";
 import { ConditionBuilder } from "@/conditions";
-import { Actions, DurationField, FieldRow } from "@/forms";
+import { useNames } from "@/data";
+import { Actions, DurationField, FieldRow, RenameField } from "@/forms";
 import { t } from "@/i18n";
 import { Card, LinkButton, Select, TextField } from "@/ui";
 import { choicesOf, POLICY_PATHS, usePolicyDraft } from "../policy";
@@ -10,15 +12,37 @@ const WARNING_PERCENTS = [50, 60, 70, DEFAULT_WARNING_PERCENT, 90];
 
 /** The editor of the draft's SLA policy at `index`. */
 export function SlaFields({ index }: { index: number }) {
-  const { policy, form, canEdit, errorsUnder } = usePolicyDraft();
+  const { policy, saved, form, canEdit, errorsUnder } = usePolicyDraft();
   const sla = form.at("slas").at(index);
   const { conditions, calendar, warning_percent = DEFAULT_WARNING_PERCENT } = sla.value;
+  const { name } = sla.value;
+  const { displayName } = useNames();
+  // Conversations and reports refer to a published policy by its first name.
+  const [isPublished] = useState(
+    () => saved.slas.some((one) => one.name === name) && policy.slas.filter((one) => one.name === name).length === 1,
+  );
   const calendars = choicesOf(policy.calendars);
   const percents = [...new Set([...WARNING_PERCENTS, warning_percent])].sort((a, b) => a - b);
   return (
     <>
       <Card>
-        <TextField label={t("common.name")} isRequired {...sla.text("name")} onChange={(name) => sla.patch({ name })} />
+        {isPublished ? (
+          <RenameField
+            kind="sla"
+            name={name}
+            label={t("common.name")}
+            value={displayName("sla", name)}
+            others={policy.slas}
+            canEdit={canEdit}
+          />
+        ) : (
+          <TextField
+            label={t("common.name")}
+            isRequired
+            {...sla.text("name")}
+            onChange={(name) => sla.patch({ name })}
+          />
+        )}
       </Card>
       <Card title={t("slas.appliesTo")} description={t("slas.appliesToHint")}>
         <ConditionBuilder

@@ -3,7 +3,7 @@ import { useConditionText } from "@/conditions";
 import { type Column, Excerpt, Hint, ItemTable, usePageLocation } from "@/forms";
 import { t } from "@/i18n";
 import { EmptyState, formatDuration, IconButton } from "@/ui";
-import { nameOf, usePolicyDraft } from "../policy";
+import { slaName, usePolicyDraft } from "../policy";
 import styles from "../policy/Policy.module.css";
 import { HOUR_MS, MAIN_METRICS, OTHER_METRICS, type Sla } from "./model";
 
@@ -17,7 +17,7 @@ function Name({ sla, hours = t("slas.always") }: { sla: Sla; hours?: string }) {
   const conditions = useConditionText(sla.conditions) || t("slas.all");
   return (
     <>
-      {nameOf(sla)}
+      {slaName(sla)}
       <Excerpt>
         {conditions} · {hours}
       </Excerpt>

@@ -1,10 +1,11 @@
 import { useNavigate } from "@tanstack/react-router";
 import { Plus } from "lucide-react";
 import { isEmpty } from "@/conditions";
+import { useDirectory } from "@/data";
 import { usePageLocation } from "@/forms";
 import { t } from "@/i18n";
 import { Button } from "@/ui";
-import { BackToList, DeleteMenu, nameOf, PolicyPage, usePolicyDraft } from "../policy";
+import { BackToList, DeleteMenu, PolicyPage, slaName, usePolicyDraft } from "../policy";
 import { newSla } from "./model";
 import { SlaFields } from "./SlaFields";
 import { SlaList } from "./SlaList";
@@ -13,6 +14,7 @@ export function SlasPage() {
   const { base, segments } = usePageLocation();
   const { policy, saved, update, canEdit } = usePolicyDraft();
   const navigate = useNavigate();
+  useDirectory();
   const index = Number(segments[0]);
 
   function create() {
@@ -32,14 +34,14 @@ export function SlasPage() {
     const published = saved.slas.find(({ name }) => name === sla?.name);
     const menu = canEdit && (
       <DeleteMenu
-        name={nameOf(sla)}
+        name={slaName(sla)}
         effect={t("slas.delete")}
         target={published && { kind: "sla", name: published.name }}
         onDelete={remove}
       />
     );
     return (
-      <PolicyPage title={sla?.name || t("slas.new")} back={base} actions={menu}>
+      <PolicyPage title={sla?.name ? slaName(sla) : t("slas.new")} back={base} actions={menu}>
         {sla ? <SlaFields key={index} index={index} /> : <BackToList />}
       </PolicyPage>
     );

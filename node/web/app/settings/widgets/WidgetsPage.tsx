@@ -110,12 +110,12 @@ function Installation({ form, saved }: EditorProps<"widget">) {
 }
 
 function WidgetFields(editor: EditorProps<"widget">) {
-  const { form, saved, nameField } = editor;
+  const { form, nameField } = editor;
   const { fields = [], origins } = form.value;
   const options = useChatOptions();
   return (
     <>
-      {!saved && <Card>{nameField}</Card>}
+      <Card>{nameField}</Card>
       <Installation {...editor} />
       <BrandingCards form={form} />
       <Card title={t("widgets.targeting")} description={t("widgets.targeting.hint")}>

@@ -1,7 +1,7 @@
 /** What the search can learn only from the server: the workspace's items, and the fields of generated forms. */
 import INDEX from "virtual:settings-index";
 import type { Schemas } from "@kaiwa/sdk";
-import { keys, queryClient, VERSIONED } from "@/data";
+import { displayName, keys, labelOf, queryClient, VERSIONED } from "@/data";
 import { EDITORS, LISTS, pathOf } from "@/forms/dependents";
 import { localized } from "@/forms/LocalizedField";
 import { type Kind, resourceListQuery } from "@/forms/resources";
@@ -17,12 +17,17 @@ const UNNAMED = ["help_center", "retention_policy", "routing_rule", "sla", "webr
 
 async function resourcesOf(kind: Kind, page: string): Promise<Item[]> {
   const all = await queryClient.fetchQuery({ ...resourceListQuery(kind), ...VERSIONED });
-  return all.map(({ name, resource }) => {
+  return all.map(({ name, display_name, resource }) => {
     const { title, email } = resource as { title?: string | Record<string, string>; email?: { address: string } };
-    if (kind === "channel" && email) return { page: "/settings/email", name: email.address, href: mailboxPath(name) };
+    if (kind === "channel" && email)
+      return { page: "/settings/email", name: display_name ?? email.address, href: mailboxPath(name) };
     const shown = typeof title === "object" ? localized(title) : title;
     // A widget's title is its heading for customers.
-    return { page, name: (kind !== "widget" && shown) || name, href: pathOf({ kind, name }) ?? page };
+    return {
+      page,
+      name: (kind !== "widget" && shown) || labelOf(kind, { name, display_name }),
+      href: pathOf({ kind, name }) ?? page,
+    };
   });
 }
 
@@ -33,9 +38,13 @@ async function policyItems(): Promise<Item[]> {
   return [
     ...on("/settings/queues", queues),
     ...on("/settings/business-hours", calendars),
-    ...on("/settings/slas", slas),
+    ...on("/settings/slas", slas).map((sla) => ({ ...sla, name: displayName("sla", sla.name) })),
     ...on("/automation/routing", rules),
-    ...Object.keys(skills).map((name) => ({ page: "/settings/skills", name, href: "/settings/skills" })),
+    ...Object.keys(skills).map((name) => ({
+      page: "/settings/skills",
+      name: displayName("skill", name),
+      href: "/settings/skills",
+    })),
   ];
 }
 

@@ -67,7 +67,7 @@ function Workspace({ entry, onReload }: WorkspaceProps) {
   const publishing = usePublishing(entry, autosave);
   const { problems, blockers } = useProblems(entry, publishing.rejected);
   const [dialog, run] = useAction();
-  usePageTitle(entry.name);
+  usePageTitle(entry.label);
   useCommands(
     [
       { id: "bots.undo", label: t("common.undo"), group, shortcut: "mod+z", run: undo },
@@ -99,7 +99,7 @@ function Workspace({ entry, onReload }: WorkspaceProps) {
   return (
     <div data-full-width className={styles.builder}>
       <PageHeader
-        title={entry.name}
+        title={entry.label}
         start={<LinkButton href={base} variant="ghost" size="sm" icon={ArrowLeft} aria-label={t("common.back")} />}
         meta={<StatusBadge entry={entry} />}
       >
@@ -135,7 +135,7 @@ function Workspace({ entry, onReload }: WorkspaceProps) {
           selectedKey={tab}
           onSelectionChange={(key) => set({ tab: key === "test" ? "test" : "edit", focus: undefined })}
         >
-          <TabList aria-label={entry.name} className={styles.tabs}>
+          <TabList aria-label={entry.label} className={styles.tabs}>
             <Tab id="edit">{t("common.edit")}</Tab>
             <Tab id="test" isDisabled={!canEdit}>
               {t(isIvr ? "ivr.preview" : "bots.test")}

@@ -1,5 +1,5 @@
 import { useMutation } from "@tanstack/react-query";
-import { api, errorMessage, unwrap } from "@/data";
+import { api, displayName, errorMessage, unwrap } from "@/data";
 import { fetchResourceList, fieldProblems, inWorkspace, refreshSettings, useConfirm } from "@/forms";
 import { t } from "@/i18n";
 import { toast } from "@/ui";
@@ -68,7 +68,9 @@ export function usePublishing({ name }: BotEntry, autosave: Autosave) {
         return rebase(draft, await fetchPublished(name, draft).then(revisionOf, () => draft.revision));
       });
       await refreshSettings();
-      toast.success(term(isLive ? "bots.published" : "bots.published.idle", draft.flow.voice, { name }));
+      toast.success(
+        term(isLive ? "bots.published" : "bots.published.idle", draft.flow.voice, { name: displayName("bot", name) }),
+      );
     },
     onError(failure, { flow }) {
       const [first] = fieldProblems(failure);

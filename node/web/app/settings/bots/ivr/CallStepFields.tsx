@@ -1,5 +1,6 @@
 /** The inspector's fields for the steps of an IVR. */
 
+import { namedChoices } from "@/data";
 import {
   ChoiceField,
   DurationField,
@@ -199,7 +200,7 @@ export function TextMessageFields({ form }: StepProps) {
       <MessageField label={t("bots.message")} form={message.at("text")} />
       <ChoiceField
         label={t("ivr.text.account")}
-        items={accounts.map(({ name }) => ({ id: name, label: name }))}
+        items={namedChoices("channel", accounts)}
         {...message.field("account")}
       />
       <ListField

@@ -39,10 +39,10 @@ function IvrList({ entries }: { entries: BotEntry[] }) {
           items={entries}
           empty={t("ivr.none", { names })}
           rowKey={({ name }) => name}
-          searchText={({ name, routes }) => `${name} ${routes?.map(routeLabel)}`}
+          searchText={({ label, routes }) => `${label} ${routes?.map(routeLabel)}`}
           href={({ name }) => editPath(base, name)}
           columns={[
-            { label: t("common.name"), cell: ({ name }) => name },
+            { label: t("common.name"), cell: ({ label }) => label },
             {
               label: t("ivr.numbers"),
               cell: ({ routes }) => <Excerpt>{routes?.map(routeLabel).join(", ") || "–"}</Excerpt>,

@@ -2,10 +2,14 @@ import { useMutation } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
 import { Grip, PhoneOutgoing, Workflow } from "lucide-react";
 import { useState } from "react";
-import { errorMessage } from "@/data";
+import { errorMessage, namedChoices } from "@/data";
 import {
   ChoicesField,
+  DISPLAY_NAME_MAX,
+  deriveName,
+  displayNameError,
   editPath,
+  nameCreated,
   refreshSettings,
   SettingsPage,
   Tiles,
@@ -17,7 +21,7 @@ import { Banner, Button, Dialog, TextField } from "@/ui";
 import { flowTemplate } from "../../templates";
 import { keepLanguages } from "../flow/edits";
 import { toGraph } from "../flow/model";
-import { NAME_MAX_BYTES, translateNames } from "../NewBot";
+import { namesOf, translateNames } from "../NewBot";
 import { type BotEntry, draftOf, revisionOf, saveDraft } from "../queries";
 
 const TEMPLATES = [
@@ -44,7 +48,7 @@ function CreateDialog({ entries }: { entries: BotEntry[] }) {
   const available = useResourceList("voice_line").data ?? [];
   const [input, setInput] = useState("");
   const [chosen, setLines] = useState<string[]>();
-  const name = input.trim();
+  const name = deriveName("bot", input.trim(), namesOf(entries));
   const lines =
     chosen ?? available.flatMap(({ name, resource }) => (available.length === 1 && !resource.ivr?.flow ? name : []));
   const create = useMutation({
@@ -61,16 +65,11 @@ function CreateDialog({ entries }: { entries: BotEntry[] }) {
         { bot: { flow: name }, flow, routes: lines.map((line) => ({ line })), revision: revisionOf({}) },
         0,
       );
+      await nameCreated("bot", name, input.trim());
       await navigate({ href: editPath(base, name), replace: true });
     },
     onError: refreshSettings,
   });
-
-  function nameError() {
-    if (!name) return t("settings.required");
-    if (new Blob([name]).size > NAME_MAX_BYTES) return t("settings.nameTooLong");
-    return entries.some((entry) => entry.name === name || entry.flow?.name === name) ? t("settings.nameTaken") : null;
-  }
 
   return (
     <Dialog
@@ -92,7 +91,8 @@ function CreateDialog({ entries }: { entries: BotEntry[] }) {
         label={t("common.name")}
         autoFocus
         autoComplete="off"
-        validate={nameError}
+        maxLength={DISPLAY_NAME_MAX}
+        validate={(text) => displayNameError("bot", text, entries)}
         value={input}
         onChange={setInput}
       />
@@ -100,7 +100,7 @@ function CreateDialog({ entries }: { entries: BotEntry[] }) {
         <ChoicesField
           label={t("ivr.numbers")}
           description={t("ivr.new.lines")}
-          items={available.map(({ name }) => ({ id: name, label: name }))}
+          items={namedChoices("voice_line", available)}
           value={lines}
           onChange={setLines}
         />

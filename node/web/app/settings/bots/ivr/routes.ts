@@ -1,5 +1,7 @@
 /** The link between phone numbers and IVR flows. It is stored in each line's `ivr` setting. */
+
 import type { Schemas } from "@kaiwa/sdk";
+import { defaultName } from "@/data/defaultName";
 
 /** A dialed number of a line. Without `number`, it stands for all numbers that have no flow of their own. */
 export interface Route {
@@ -12,7 +14,7 @@ export interface Line {
   resource: Pick<Schemas["VoiceLine"], "ivr" | "speak_with" | "transcribe_with">;
 }
 
-export const routeLabel = ({ line, number }: Route) => number || line;
+export const routeLabel = ({ line, number }: Route) => number || defaultName("voice_line", line);
 
 /** Removes the punctuation of a typed or pasted phone number. */
 export const dialable = (text: string) => text.normalize("NFKC").replace(/[^+\d]/g, "");

@@ -66,7 +66,7 @@ test("start from a template, reorder and disable rules, and find a failure", asy
   await workspace.email({ subject: "Hello", text: "Where is my parcel?" });
   const page = await open(ada, "/automation/rules", { account: true });
   await page.getByRole("link", { name: "Recover abandoned carts" }).click();
-  await choose(page, "Send from", "support");
+  await choose(page, "Send from", "Support");
   await choose(page, "Queue for replies", "Support");
   await page.getByText("Advanced settings").click();
   await textbox(page, "CEL expression").fill("event.source = 'shop'");

@@ -122,7 +122,7 @@ test("sensitive digits reach only the lookup, and silence leads to a text messag
   await field("URL").fill(`${bank}/{{ phone }}/{{ sensitive.pin }}`);
   await builder.add("Send text message", "HTTP request 4", "Failure");
   await field("Message").fill("Reply here to chat.");
-  await builder.choose("Send from", "sms");
+  await builder.choose("Send from", "SMS");
   await builder.add("Hang up", "Send text message 5", "Success");
   await button("Publish").click();
   await expect(field("Allowed number prefixes")).toBeFocused();

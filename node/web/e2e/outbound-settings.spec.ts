@@ -135,7 +135,7 @@ test("a campaign sends a message and carries a survey", async ({ workspace, ada,
   const { button, field } = controls(page);
   const main = page.getByRole("main");
   await field("Name").fill("Feedback");
-  await choose(main, "Send from", "sms");
+  await choose(main, "Send from", "SMS");
   await choose(main, "Replies go to", "Support");
   await field("Message").fill("How did we do? {link}");
   await saveButton(page).click();

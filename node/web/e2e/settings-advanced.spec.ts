@@ -22,7 +22,7 @@ test("the generated form changes only the edited field of custom channels", asyn
   }
   for (const { name, resource } of channels.resources) {
     if (!resource?.http) continue;
-    await link(name).click();
+    await link(name === "sms" ? "SMS" : "WhatsApp").click();
     await page.getByText("Advanced settings").click();
     await expect(field("Body")).toHaveValue(resource.http.send.body);
     await unfoldAll(page);
@@ -60,9 +60,9 @@ test("a channel from the gallery stores its credentials as secrets", async ({ wo
   expect(delivered.status).toBe(200);
   expect(JSON.stringify(await workspace.admin.get("/resources/channel/telegram"))).not.toContain(SECRET);
   await openSetting(page, "Credentials");
-  await link("channel telegram bot_token").click();
+  await link("Channel telegram bot token").click();
   await fromMenu(page, "More actions", "Delete");
-  await expect(page.getByRole("alertdialog").getByRole("listitem")).toHaveText(["Used by 1 channeltelegram"]);
+  await expect(page.getByRole("alertdialog").getByRole("listitem")).toHaveText(["Used by 1 channelTelegram"]);
   await expect(controls(page).button("Delete")).toBeDisabled();
 });
 

@@ -1,7 +1,7 @@
 import { useNavigate } from "@tanstack/react-router";
 import { Ellipsis } from "lucide-react";
 import { useState } from "react";
-import { ApiError, api, errorMessage, unwrap, useCan } from "@/data";
+import { ApiError, api, errorMessage, unwrap, useCan, useCanInAllQueues, useDirectory } from "@/data";
 import {
   Advanced,
   DeleteDialog,
@@ -9,6 +9,7 @@ import {
   inWorkspace,
   newId,
   QueuesField,
+  RenameField,
   refreshSettings,
   SchemaForm,
   SettingsForm,
@@ -165,6 +166,8 @@ export function PersonEditor({ person }: { person?: Person }) {
       toast.success(t("audit.reverted"));
     };
   }
+  const canRenameBot = useCanInAllQueues("settings:write");
+  useDirectory();
   const isBotAgent = person && isBot(person.settings);
   const actions = person && (
     <>
@@ -196,7 +199,23 @@ export function PersonEditor({ person }: { person?: Person }) {
       <SettingsForm form={form} onCancel={() => navigate({ href: base, ignoreBlocker: true })}>
         <Card>
           <FieldRow>
-            <TextField label={t("common.name")} isRequired maxLength={64} autoFocus={!person} {...form.text("name")} />
+            {person && isBotAgent ? (
+              <RenameField
+                kind="bot"
+                name={person.settings.name}
+                label={t("common.name")}
+                value={personName(person)}
+                canEdit={canRenameBot}
+              />
+            ) : (
+              <TextField
+                label={t("common.name")}
+                isRequired
+                maxLength={64}
+                autoFocus={!person}
+                {...form.text("name")}
+              />
+            )}
             <RoleField {...form.field("role")} />
           </FieldRow>
           <TeamsField label={t("people.teams")} {...form.field("teams")} />

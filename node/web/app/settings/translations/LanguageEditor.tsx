@@ -17,6 +17,7 @@ import {
   useForm,
   usePageLocation,
   useResourceList,
+  useSettingNames,
 } from "@/forms";
 import { pathOf } from "@/forms/dependents";
 import { ResourceHistory } from "@/forms/ResourceActions";
@@ -60,10 +61,11 @@ function Row({ text, language, texts }: RowProps) {
 
 function SettingCard({ setting, ...props }: { setting: Setting } & Omit<RowProps, "text">) {
   const { queueName } = useNames();
+  const settingName = useSettingNames();
   const isQueue = setting.kind === "queue";
   const rules = useResourceList("automation_rule", { enabled: setting.kind === "automation_rule" }).data;
   const rule = setting.kind === "automation_rule" ? rules?.find(({ name }) => name === setting.name) : undefined;
-  const title = isQueue ? queueName(setting.name) : (rule?.resource.title ?? setting.name);
+  const title = isQueue ? queueName(setting.name) : (rule?.resource.title ?? settingName(setting.kind, setting.name));
   const href = isQueue ? `/settings/queues/${setting.name}` : pathOf(setting);
   const link = href && (
     <LinkButton size="sm" href={href}>

@@ -1,15 +1,9 @@
 import react from "@vitejs/plugin-react";
 import { defineConfig } from "vite";
+import { catalogs, LANGUAGES } from "./scripts/catalogs";
 import { emojiData } from "./scripts/emoji-plugin";
 import { settingsIndex } from "./scripts/settings-index";
-import {
-  addLicense,
-  compileMessages,
-  deferMessages,
-  LANGUAGES,
-  listChunks,
-  omitUnusedLocales,
-} from "./scripts/vite-plugins";
+import { addLicense, listChunks, omitUnusedLocales } from "./scripts/vite-plugins";
 
 /** The node that the development server forwards API requests to. */
 const node = process.env.KAIWA_URL ?? "http://127.0.0.1:7400";
@@ -19,8 +13,7 @@ export default defineConfig({
   plugins: [
     react(),
     settingsIndex(),
-    compileMessages(),
-    deferMessages(),
+    catalogs(),
     omitUnusedLocales(),
     listChunks(),
     emojiData(LANGUAGES),
@@ -42,6 +35,8 @@ export default defineConfig({
       output: {
         codeSplitting: {
           groups: [
+            // The shell awaits the messages, which use this helper. They would deadlock if it were in the shell.
+            { name: "preload", test: /vite.preload-helper/ },
             // One chunk compresses better than the dozens that lazy routes would split the first load into.
             { name: "shell", tags: ["$initial"], test: (id) => !/(index\.html|main\.tsx)$/.test(id) },
             // Otherwise each shared icon is a chunk of its own, whose hashed name the shell has to list.

@@ -467,6 +467,7 @@ impl Suites<'_> {
                 "failover" => check.load(Load::Exclusive),
                 "print" => check.needs(&[Debian("pdftotext", "poppler-utils")]),
                 "saml" => check.needs(&[OPENSSL, SIMPLESAMLPHP]),
+                "translator" => check.needs(&[Debian("json2po", "translate-toolkit")]),
                 "transports" => check.needs(&[Debian("nginx", "nginx")]),
                 "away" | "install" | "notifications" | "widget/push" | "widget/voice" => check.needs(&[FULL_CHROMIUM]),
                 "yesterday" | "simulation" => check.needs(&[FAKETIME]),

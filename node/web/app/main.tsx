@@ -12,6 +12,7 @@ import { Toaster, watchPrinting, watchValidation } from "@/ui";
 import { router } from "./router";
 
 document.documentElement.lang = language;
+document.documentElement.dir = Aria.isRTL(locale) ? "rtl" : "ltr";
 watchPreferences();
 watchPrinting();
 watchValidation();

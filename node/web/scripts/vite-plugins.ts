@@ -1,89 +1,12 @@
-import { readdirSync, readFileSync } from "node:fs";
-import { dirname, join } from "node:path";
-import { IntlMessageFormat } from "intl-messageformat";
+import { readFileSync } from "node:fs";
 import type { Plugin } from "vite";
-
-/** The languages of the application. */
-export const LANGUAGES = readdirSync(new URL("../app/i18n", import.meta.url)).filter((name) => /^[a-z]{2}$/.test(name));
+import { LANGUAGES } from "./catalogs";
 
 /** Drops React Aria's built-in strings for the languages that kaiwa has no catalog for. */
 export function omitUnusedLocales(): Plugin {
-  const id = new RegExp(`/react-(aria|stately).*/intl/(.*/)?(?!${LANGUAGES.join("|")})[a-z]{2}-[A-Z]{2}\\.m?js$`);
+  const kept = LANGUAGES.map((tag) => tag.split("-")[0]).join("|");
+  const id = new RegExp(`/react-(aria|stately).*/intl/(.*/)?(?!${kept})[a-z]{2}-[A-Z]{2}\\.m?js$`);
   return { name: "omit-unused-locales", load: { filter: { id }, handler: () => "export default undefined" } };
-}
-
-const compile = (_key: string, value: unknown) =>
-  typeof value === "string" && value.includes("{")
-    ? new IntlMessageFormat(value, "en", undefined, { ignoreTag: true }).getAst()
-    : value;
-
-/** Replaces each message that has arguments with its syntax tree, so that the bundle needs no ICU parser. */
-export function compileMessages(): Plugin {
-  const parser = "@formatjs/icu-messageformat-parser";
-  return {
-    name: "compile-messages",
-    apply: "build",
-    enforce: "pre",
-    config: () => ({
-      resolve: { alias: [{ find: new RegExp(`^${parser}$`), replacement: `${parser}/no-parser.js` }] },
-    }),
-    transform: {
-      filter: { id: /\/app\/i18n\/\w+\/\w+\.json$/ },
-      handler: (json) => ({ code: JSON.stringify(JSON.parse(json, compile)), map: null }),
-    },
-  };
-}
-
-const STATIC_IMPORT = /^(?:import|export) (?!type )(?:[^;"]* from )?"((?:\.|@\/)[^"]*)";/gm;
-
-/**
- * Keeps messages out of the first load unless its code names them, in full or by a prefix as in `errors.${code}`. Each
- * `import()` in that code first waits for the remaining messages, so no screen renders without its text.
- */
-export function deferMessages(): Plugin {
-  /** The source of each module that the entry point imports statically, by its ID. */
-  const sources = new Map<string, string>();
-  let entry = "";
-  return {
-    name: "defer-messages",
-    apply: "build",
-    configResolved({ root }) {
-      entry = join(root, "main.tsx");
-    },
-    async buildStart() {
-      sources.clear();
-      const visit = async (path: string, importer?: string) => {
-        const id = (await this.resolve(path, importer))?.id ?? this.error(`cannot resolve ${path} in ${importer}`);
-        if (sources.has(id) || !/\.tsx?$/.test(id) || id.includes("/app/i18n/")) return;
-        const source = readFileSync(id, "utf8");
-        sources.set(id, source);
-        for (const [, imported = ""] of source.matchAll(STATIC_IMPORT)) await visit(imported, id);
-      };
-      await visit(entry);
-    },
-    load: {
-      filter: { id: /\/app\/i18n\/\w+\/first\.ts$/ },
-      handler(id) {
-        const read = (name: string) => readFileSync(join(dirname(id), name), "utf8");
-        const code = [...sources.values()].join("\n");
-        const prefixes = [...code.matchAll(/`(\w+\.[\w.-]*)\$\{/g)].map(([, prefix = ""]) => prefix);
-        const isUsed = (key: string) => code.includes(`"${key}"`) || prefixes.some((prefix) => key.startsWith(prefix));
-        const areas = [...read("index.ts").matchAll(/"\.\/(\w+)\.json"/g)].map(([, area]) => {
-          const messages = Object.entries(JSON.parse(read(`${area}.json`), compile));
-          return [area, Object.fromEntries(messages.filter(([key]) => isUsed(`${area}.${key}`)))];
-        });
-        return `export default ${JSON.stringify(Object.fromEntries(areas))};`;
-      },
-    },
-    transform: {
-      filter: { code: "import(" },
-      handler(code, id) {
-        if (!sources.has(id)) return;
-        const wrapped = code.replace(/\bimport\("[^"]+"\)/g, "loadDeferredMessages().then(() => $&)");
-        return { code: `${wrapped}\nimport { loadDeferredMessages } from "@/i18n";`, map: null };
-      },
-    },
-  };
 }
 
 /** Adds a package to the list of licenses. Vite omits those that only a style sheet or a plugin reads. */

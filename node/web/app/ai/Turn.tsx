@@ -12,7 +12,7 @@ import {
 } from "lucide-react";
 import type { ReactNode } from "react";
 import { displayName } from "@/data";
-import { t } from "@/i18n";
+import { serverPhrase, t } from "@/i18n";
 import { Badge, formatNumber, humanize } from "@/ui";
 import styles from "./Ai.module.css";
 
@@ -81,8 +81,6 @@ export function Fold({ summary, children }: { summary: ReactNode; children: Reac
   );
 }
 
-const withQuotes = (detail: string) => detail.replace(/`([^`]*)`/g, "“$1”");
-
 function indented(text: string): string {
   try {
     return JSON.stringify(JSON.parse(text), null, 2);
@@ -143,7 +141,7 @@ function Step({ step }: { step: Schemas["AiStep"] }) {
         title={title}
         end={<span className={styles.muted}>{t("ai.tokens", { count: step.tokens })}</span>}
       >
-        {step.error && <p className={styles.error}>{withQuotes(step.error)}</p>}
+        {step.error && <p className={styles.error}>{serverPhrase(step.error)}</p>}
         <Raw label={t("ai.step.output")} text={step.output} />
       </Item>
     );
@@ -184,7 +182,7 @@ export function Steps({ turn }: { turn: Turn }) {
           <Item icon={UserRound} title={t("ai.handoff", { reason: handoff.reason })}>
             {handoff.summary && <p>{handoff.summary}</p>}
             {["error", "limit"].includes(handoff.reason) && (
-              <p className={styles.error}>{withQuotes(handoff.detail)}</p>
+              <p className={styles.error}>{serverPhrase(handoff.detail)}</p>
             )}
           </Item>
         )}

@@ -1,5 +1,5 @@
 import { useEffect, useState } from "react";
-import { LANGUAGES, type Language, language, setLanguage, t } from "@/i18n";
+import { LANGUAGES, language, nativeName, setLanguage, t } from "@/i18n";
 import { Button, ErrorState, Logo, Spinner } from "@/ui";
 import { AuthCard, BackButton } from "./AuthCard";
 import { Enroll } from "./Enroll";
@@ -80,13 +80,11 @@ export function SignInPage() {
       {/* Changing the language reloads the page, which would lose the token of another step. */}
       {step.name === "signIn" && (
         <div>
-          {(Object.keys(LANGUAGES) as Language[])
-            .filter((code) => code !== language)
-            .map((code) => (
-              <Button key={code} lang={code} variant="ghost" onPress={() => setLanguage(code)}>
-                {LANGUAGES[code]}
-              </Button>
-            ))}
+          {LANGUAGES.filter((code) => code !== language).map((code) => (
+            <Button key={code} lang={code} variant="ghost" onPress={() => setLanguage(code)}>
+              {nativeName(code)}
+            </Button>
+          ))}
         </div>
       )}
     </main>

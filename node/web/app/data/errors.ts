@@ -1,4 +1,4 @@
-import { isMessageKey, t } from "@/i18n";
+import { isMessageKey, serverText, t, translateReason } from "@/i18n";
 import { nextStep } from "./help";
 
 /** Codes that mean the same to a user as another code. */
@@ -25,6 +25,10 @@ export function errorMessage(error: unknown): string {
   // The code is the same as for an agent who is busy, but waiting would not help.
   const isUnserved = error.code.endsWith("_capacity") && String(detail).endsWith("do not handle this channel");
   const key = `errors.${isUnserved ? "channel_not_served" : (ALIASES[error.code] ?? error.code)}`;
-  if (isMessageKey(key)) return t(key, { detail: String(detail), next: nextStep() });
-  return detail ? t("errors.other", { detail: String(detail) }) : t("errors.internal");
+  if (isMessageKey(key)) return t(key, { detail: serverText(String(detail)), next: nextStep() });
+  // Only other languages load these general sentences. They replace a description that has no translation.
+  const isMissing = "status" in error && error.status === 404;
+  const general = `reasons.code.${isMissing ? "not_found" : error.code}`;
+  if (isMessageKey(general) && (isMissing || !translateReason(String(detail)))) return t(general);
+  return detail ? t("errors.other", { detail: serverText(String(detail)) }) : t("errors.internal");
 }

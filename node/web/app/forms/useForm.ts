@@ -1,7 +1,7 @@
 import { useState } from "react";
 import { flushSync } from "react-dom";
 import { ApiError } from "@/data";
-import { t } from "@/i18n";
+import { serverSentence, t } from "@/i18n";
 import { toast } from "@/ui";
 import { refreshSettings } from "./resources";
 import { createScope, type FieldProblem, type Scope } from "./scope";
@@ -41,9 +41,7 @@ export function fieldProblems(error: unknown): FieldProblem[] {
   if (!(error instanceof ApiError)) return [];
   return error.errors.map(({ pointer, detail }) => ({
     pointer,
-    detail: detail.startsWith("missing field")
-      ? t("settings.required")
-      : detail.replace(/^./, (first) => first.toUpperCase()).replace(/`([^`]*)`/g, "“$1”"),
+    detail: detail.startsWith("missing field") ? t("settings.required") : serverSentence(detail),
   }));
 }
 

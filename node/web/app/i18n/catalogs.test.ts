@@ -1,8 +1,6 @@
 import { IntlMessageFormat } from "intl-messageformat";
 import { describe, expect, test } from "vitest";
-import english from "./en";
-import { LAZY_CATALOGS } from "./index";
-import japanese from "./ja";
+import { AREAS, LANGUAGES, readCatalog } from "../../scripts/catalogs";
 
 /** The type of an ICU element that is plain text. */
 const LITERAL = 0;
@@ -18,25 +16,22 @@ function argumentsByKey(messages: Record<string, string>) {
   return Object.fromEntries(
     Object.entries(messages).map(([key, message]) => {
       const parse = () => new IntlMessageFormat(message, "en", undefined, { ignoreTag: true }).getAst();
-      expect(message, key).not.toBe("");
       expect(parse, key).not.toThrow();
       return [key, new Set(argumentsOf(parse()))];
     }),
   );
 }
 
-describe("the Japanese catalog", () => {
-  const areas = Object.keys(english) as (keyof typeof english)[];
-
-  test("has the same areas as the English one", () => {
-    expect(Object.keys(japanese)).toEqual(areas);
+describe.each(LANGUAGES.filter((tag) => tag !== "en"))("the catalog %s", (language) => {
+  test("is named by a canonical language tag", () => {
+    expect(Intl.getCanonicalLocales(language)).toEqual([language]);
   });
 
-  test.each(areas)("has the same keys and arguments in %s", (area) => {
-    expect(argumentsByKey(japanese[area])).toEqual(argumentsByKey(english[area]));
-  });
-
-  test.each(Object.entries(LAZY_CATALOGS))("has the same keys and arguments in %s", async (_, { en, ja }) => {
-    expect(argumentsByKey((await ja()).default)).toEqual(argumentsByKey((await en()).default));
+  test.each(AREAS)("has English keys and arguments in %s", (area) => {
+    const english = argumentsByKey(readCatalog("en", area));
+    const translated = argumentsByKey(readCatalog(language, area));
+    // Japanese is kept complete. Other languages may lag behind.
+    const keys = Object.keys(language === "ja" ? english : translated);
+    expect(translated).toEqual(Object.fromEntries(keys.map((key) => [key, english[key]])));
   });
 });

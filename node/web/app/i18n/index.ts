@@ -1,108 +1,136 @@
+import builtIn, { type Areas } from "virtual:messages";
 import { IntlMessageFormat, type PrimitiveType } from "intl-messageformat";
 import type english from "./en";
 
 export { humanize } from "./humanize";
 
-/** The supported languages, each with its name in that language. */
-export const LANGUAGES = { en: "English", ja: "日本語" } as const;
-export type Language = keyof typeof LANGUAGES;
-
 /** The areas that only some screens need. Each screen loads its own. */
-export const LAZY_CATALOGS = {
-  audio: { en: () => import("./en/audio.json"), ja: () => import("./ja/audio.json") },
-  account: { en: () => import("./en/account.json"), ja: () => import("./ja/account.json") },
-  ai: { en: () => import("./en/ai.json"), ja: () => import("./ja/ai.json") },
-  auth: { en: () => import("./en/auth.json"), ja: () => import("./ja/auth.json") },
-  directory: { en: () => import("./en/directory.json"), ja: () => import("./ja/directory.json") },
-  dialer: { en: () => import("./en/dialer.json"), ja: () => import("./ja/dialer.json") },
-  automation: { en: () => import("./en/automation.json"), ja: () => import("./ja/automation.json") },
-  bots: { en: () => import("./en/bots.json"), ja: () => import("./ja/bots.json") },
-  canned: { en: () => import("./en/canned.json"), ja: () => import("./ja/canned.json") },
-  chat: { en: () => import("./en/chat.json"), ja: () => import("./ja/chat.json") },
-  cobrowse: { en: () => import("./en/cobrowse.json"), ja: () => import("./ja/cobrowse.json") },
-  conditions: { en: () => import("./en/conditions.json"), ja: () => import("./ja/conditions.json") },
-  contactImport: { en: () => import("./en/contactImport.json"), ja: () => import("./ja/contactImport.json") },
-  demoCluster: { en: () => import("./en/demoCluster.json"), ja: () => import("./ja/demoCluster.json") },
-  email: { en: () => import("./en/email.json"), ja: () => import("./ja/email.json") },
-  explanation: { en: () => import("./en/explanation.json"), ja: () => import("./ja/explanation.json") },
-  finder: { en: () => import("./en/finder.json"), ja: () => import("./ja/finder.json") },
-  followUp: { en: () => import("./en/followUp.json"), ja: () => import("./ja/followUp.json") },
-  interactive: { en: () => import("./en/interactive.json"), ja: () => import("./ja/interactive.json") },
-  ivr: { en: () => import("./en/ivr.json"), ja: () => import("./ja/ivr.json") },
-  phoneLines: { en: () => import("./en/phoneLines.json"), ja: () => import("./ja/phoneLines.json") },
-  settings: { en: () => import("./en/settings.json"), ja: () => import("./ja/settings.json") },
-  schema: { en: () => import("./en/schema.json"), ja: () => import("./ja/schema.json") },
-  resources: { en: () => import("./en/resources.json"), ja: () => import("./ja/resources.json") },
-  slas: { en: () => import("./en/slas.json"), ja: () => import("./ja/slas.json") },
-  softphone: { en: () => import("./en/softphone.json"), ja: () => import("./ja/softphone.json") },
-  templates: { en: () => import("./en/templates.json"), ja: () => import("./ja/templates.json") },
-  reports: { en: () => import("./en/reports.json"), ja: () => import("./ja/reports.json") },
-  insights: { en: () => import("./en/insights.json"), ja: () => import("./ja/insights.json") },
-  live: { en: () => import("./en/live.json"), ja: () => import("./ja/live.json") },
-  system: { en: () => import("./en/system.json"), ja: () => import("./ja/system.json") },
-  audit: { en: () => import("./en/audit.json"), ja: () => import("./ja/audit.json") },
-  onboarding: { en: () => import("./en/onboarding.json"), ja: () => import("./ja/onboarding.json") },
-  people: { en: () => import("./en/people.json"), ja: () => import("./ja/people.json") },
-  privacy: { en: () => import("./en/privacy.json"), ja: () => import("./ja/privacy.json") },
-  security: { en: () => import("./en/security.json"), ja: () => import("./ja/security.json") },
-  widgets: { en: () => import("./en/widgets.json"), ja: () => import("./ja/widgets.json") },
-  policy: { en: () => import("./en/policy.json"), ja: () => import("./ja/policy.json") },
-  outbound: { en: () => import("./en/outbound.json"), ja: () => import("./ja/outbound.json") },
-  messaging: { en: () => import("./en/messaging.json"), ja: () => import("./ja/messaging.json") },
-  mailboxes: { en: () => import("./en/mailboxes.json"), ja: () => import("./ja/mailboxes.json") },
-  workforce: { en: () => import("./en/workforce.json"), ja: () => import("./ja/workforce.json") },
-  planning: { en: () => import("./en/planning.json"), ja: () => import("./ja/planning.json") },
-  shifts: { en: () => import("./en/shifts.json"), ja: () => import("./ja/shifts.json") },
-  knowledge: { en: () => import("./en/knowledge.json"), ja: () => import("./ja/knowledge.json") },
-  quality: { en: () => import("./en/quality.json"), ja: () => import("./ja/quality.json") },
-};
-type Lazy = typeof LAZY_CATALOGS;
+interface LazyCatalogs {
+  account: typeof import("./en/account.json");
+  ai: typeof import("./en/ai.json");
+  audio: typeof import("./en/audio.json");
+  audit: typeof import("./en/audit.json");
+  auth: typeof import("./en/auth.json");
+  automation: typeof import("./en/automation.json");
+  bots: typeof import("./en/bots.json");
+  canned: typeof import("./en/canned.json");
+  chat: typeof import("./en/chat.json");
+  cobrowse: typeof import("./en/cobrowse.json");
+  conditions: typeof import("./en/conditions.json");
+  contactImport: typeof import("./en/contactImport.json");
+  demoCluster: typeof import("./en/demoCluster.json");
+  dialer: typeof import("./en/dialer.json");
+  directory: typeof import("./en/directory.json");
+  email: typeof import("./en/email.json");
+  explanation: typeof import("./en/explanation.json");
+  finder: typeof import("./en/finder.json");
+  followUp: typeof import("./en/followUp.json");
+  insights: typeof import("./en/insights.json");
+  interactive: typeof import("./en/interactive.json");
+  ivr: typeof import("./en/ivr.json");
+  knowledge: typeof import("./en/knowledge.json");
+  live: typeof import("./en/live.json");
+  mailboxes: typeof import("./en/mailboxes.json");
+  messaging: typeof import("./en/messaging.json");
+  onboarding: typeof import("./en/onboarding.json");
+  outbound: typeof import("./en/outbound.json");
+  people: typeof import("./en/people.json");
+  phoneLines: typeof import("./en/phoneLines.json");
+  planning: typeof import("./en/planning.json");
+  policy: typeof import("./en/policy.json");
+  privacy: typeof import("./en/privacy.json");
+  quality: typeof import("./en/quality.json");
+  reasons: typeof import("./en/reasons.json");
+  reports: typeof import("./en/reports.json");
+  resources: typeof import("./en/resources.json");
+  schema: typeof import("./en/schema.json");
+  security: typeof import("./en/security.json");
+  settings: typeof import("./en/settings.json");
+  shifts: typeof import("./en/shifts.json");
+  slas: typeof import("./en/slas.json");
+  softphone: typeof import("./en/softphone.json");
+  system: typeof import("./en/system.json");
+  templates: typeof import("./en/templates.json");
+  widgets: typeof import("./en/widgets.json");
+  workforce: typeof import("./en/workforce.json");
+}
+export type LazyArea = keyof LazyCatalogs;
 
-type Catalog = typeof english & { [Area in keyof Lazy]: Awaited<ReturnType<Lazy[Area]["en"]>>["default"] };
+type Catalog = typeof english & LazyCatalogs;
 /** The name of a catalog file and a key in it, such as `inbox.view.mine`. */
 export type MessageKey = { [Area in keyof Catalog]: `${Area}.${keyof Catalog[Area] & string}` }[keyof Catalog];
 
+/** The languages that the operator has added or corrected. See `src/translations.rs`. */
+const added = (globalThis as { kaiwaTranslations?: { app: string[] } }).kaiwaTranslations?.app ?? [];
+/** The tags of all languages. */
+export const LANGUAGES = [...new Set([...Object.keys(builtIn), ...added])].sort();
+
 const STORAGE_KEY = "kaiwa:language";
 const browserLocales = globalThis.navigator?.languages ?? [];
-const languageOf = (tag?: string | null) => tag?.split("-")[0] ?? "";
+
+/** Returns the tag among `available` that is `wanted`, or else one with the same language and script. */
+function match(wanted: string | null | undefined, available: string[]): string | undefined {
+  const scriptOf = (tag: string) => new Intl.Locale(tag).maximize().baseName.split("-", 2).join();
+  try {
+    return available.find((tag) => tag === wanted) ?? available.find((tag) => scriptOf(tag) === scriptOf(wanted ?? ""));
+  } catch {
+    return undefined; // `wanted` is missing or malformed.
+  }
+}
 
 /** The language of the interface. It is fixed until the page reloads. */
-export const language: Language =
+export const language: string =
   [globalThis.localStorage?.getItem(STORAGE_KEY), ...browserLocales]
-    .map(languageOf)
-    .find((code): code is Language => Object.hasOwn(LANGUAGES, code)) ?? "en";
+    .map((tag) => match(tag, LANGUAGES))
+    .find(Boolean) ?? "en";
 
 /** The locale for dates and numbers. It keeps the browser's region, such as `en-GB`. */
 export const locale: string =
-  browserLocales.find((tag) => languageOf(tag) === language && /^[a-z]{2}-[A-Z]{2}$/.test(tag)) ?? language;
+  browserLocales.find((tag) => tag.startsWith(`${language}-`) && /^[a-z]{2}-[A-Z]{2}$/.test(tag)) ?? language;
 
-/** The source of each message. A build replaces those that have arguments with their syntax tree. */
-const messages = new Map<string, ConstructorParameters<typeof IntlMessageFormat>[0]>();
+/** The language for the API's fields that accept only English and Japanese. */
+export const apiLanguage = (["en", "ja"] as const).find((tag) => language.split("-")[0] === tag);
+
+const builtInLanguage = match(language, Object.keys(builtIn)) ?? "en";
+const [{ first, lazy }, findAdded] = await Promise.all([
+  (builtIn[builtInLanguage] ?? builtIn.en)(),
+  // Without its translation, for example offline, the application still starts.
+  added.includes(language)
+    ? import("./added").then(({ loadAdded }) => loadAdded(language)).catch(console.error)
+    : undefined,
+]);
+
+const messages = new Map<string, Areas[string][string]>();
 const formats = new Map<string, IntlMessageFormat>();
 
-function addMessages(area: string, entries: Record<string, string>): void {
-  for (const [key, message] of Object.entries(entries)) messages.set(`${area}.${key}`, message);
+function addAreas(areas: Areas = {}): void {
+  for (const [area, entries] of Object.entries(areas)) {
+    for (const [key, message] of Object.entries(entries)) messages.set(`${area}.${key}`, message);
+  }
 }
-function addAreas({ default: areas }: { default: Record<string, Record<string, string>> }): void {
-  for (const [area, entries] of Object.entries(areas)) addMessages(area, entries);
-}
-addAreas(await (language === "ja" ? import("./ja/first") : import("./en/first")));
+addAreas(first);
 
+const load = async (name: string) => addAreas((await lazy[name]?.())?.default);
+
+// Any screen can show one of the server's sentences, and English needs no translation.
+const [reasons] = language === "en" ? [] : await Promise.all([import("./reasons"), load("reasons")]).catch(() => []);
+let translator: ((text: string) => string | undefined) | undefined;
 let deferred: Promise<void> | undefined;
 
 /** Loads the messages that the first load omits. A build inserts a call before each `import()` of the first load. */
 export function loadDeferredMessages(): Promise<void> {
-  deferred ??= (language === "ja" ? import("./ja") : import("./en")).then(addAreas);
+  deferred ??= load("shared");
   return deferred;
 }
 
-/** Loads one of the `LAZY_CATALOGS`. Await it along with the code that uses its messages. */
-export async function loadCatalog(area: keyof Lazy): Promise<void> {
-  addMessages(area, (await LAZY_CATALOGS[area][language]()).default);
-}
+/** Loads one of the lazy areas. Await it along with the code that uses its messages. */
+export const loadCatalog = (area: LazyArea): Promise<void> => load(area);
+
+/** Returns whether `area` needs {@link loadCatalog}. */
+export const isLazyArea = (area?: string): area is LazyArea => Object.hasOwn(lazy, area ?? "");
 
 /** Resolves to a module once the catalogs that it uses have loaded too. */
-export async function withCatalogs<Module>(module: Promise<Module>, ...areas: (keyof Lazy)[]): Promise<Module> {
+export async function withCatalogs<Module>(module: Promise<Module>, ...areas: LazyArea[]): Promise<Module> {
   return (await Promise.all([module, ...areas.map(loadCatalog)]))[0];
 }
 
@@ -113,18 +141,46 @@ export function isMessageKey(key: string): key is MessageKey {
 
 /** Formats an ICU message. Throws if `values` lacks one of its arguments. */
 export function t(key: MessageKey, values?: Record<string, PrimitiveType>): string {
-  const message = messages.get(key) ?? key;
-  if (typeof message === "string" && !message.includes("{")) return message;
-  let format = formats.get(key);
-  if (!format) {
-    format = new IntlMessageFormat(message, locale, undefined, { ignoreTag: true });
-    formats.set(key, format);
+  const format = (id: string, message: Areas[string][string], tag: string) => {
+    if (typeof message === "string" && !message.includes("{")) return message;
+    if (!formats.has(id)) formats.set(id, new IntlMessageFormat(message, tag, undefined, { ignoreTag: true }));
+    return formats.get(id)?.format(values) as string;
+  };
+  try {
+    const own = findAdded?.(key);
+    if (own) return format(`+${key}`, own, locale);
+  } catch (error) {
+    // The node checks a translation's syntax, but not whether a format suits its value.
+    console.error(`The translation of ${key} is invalid.`, error);
   }
-  return format.format(values) as string;
+  // An English message needs English plural rules.
+  return format(key, messages.get(key) ?? key, builtInLanguage === language ? locale : builtInLanguage);
+}
+
+/** Translates a sentence that the server wrote in English. Returns `undefined` in English, and for an unknown one. */
+export function translateReason(text: string): string | undefined {
+  translator ??= reasons?.createTranslator((key, values) => t(`reasons.${key}`, values));
+  return translator?.(text);
+}
+
+/** Returns the server's English text in the user's language. Unknown text, such as a provider's own, stays as it is. */
+export const serverText = (text: string): string => translateReason(text) ?? text;
+
+/** Like {@link serverText}, with quotation marks instead of backticks. */
+export const serverPhrase = (text: string): string => serverText(text).replace(/`([^`]*)`/g, "“$1”");
+
+/** Like {@link serverPhrase}, for text that stands alone. */
+export const serverSentence = (text: string): string =>
+  translateReason(text) ? serverPhrase(text) : serverPhrase(text).replace(/^./, (first) => first.toUpperCase());
+
+/** Returns a language's own name for itself. */
+export function nativeName(tag: string): string {
+  const name = new Intl.DisplayNames(tag, { type: "language" }).of(tag) ?? tag;
+  return name.replace(/^\p{Script=Latin}|^\p{Script=Cyrillic}/u, (first) => first.toLocaleUpperCase(tag));
 }
 
 /** Stores the language for this browser and reloads the page. */
-export function setLanguage(next: Language): void {
+export function setLanguage(next: string): void {
   localStorage.setItem(STORAGE_KEY, next);
   location.reload();
 }

@@ -4,7 +4,7 @@ import { useState } from "react";
 import { saveFile } from "@/contacts/actions";
 import { apiFetch, errorMessage } from "@/data";
 import { CopyField, useCanWrite } from "@/forms";
-import { language, t } from "@/i18n";
+import { t } from "@/i18n";
 import {
   Button,
   Dialog,
@@ -19,6 +19,7 @@ import {
   useIsPhone,
 } from "@/ui";
 import type { Summary } from "./model";
+import { reportLanguage } from "./queries";
 import styles from "./Reports.module.css";
 import { toSearch, useReportUrl } from "./useReportUrl";
 
@@ -54,7 +55,7 @@ export function ExportMenu({ summary }: { summary: Summary }) {
   const { report, query } = useReportUrl();
   const canSchedule = useCanWrite("report_schedule");
   const [showsApi, setShowsApi] = useState(false);
-  const pathOf = (format: string) => `/v1/reports/summary?${toSearch({ ...query, language, format })}`;
+  const pathOf = (format: string) => `/v1/reports/summary?${toSearch({ ...query, ...reportLanguage, format })}`;
   const download = useMutation({
     mutationFn: async (format: "csv" | "series_csv") => {
       const content = await (await apiFetch(pathOf(format))).blob();

@@ -14,7 +14,7 @@ import {
   TeamField,
   useResourceList,
 } from "@/forms";
-import { LANGUAGES, language, t } from "@/i18n";
+import { apiLanguage, nativeName, t } from "@/i18n";
 import { Banner, Card, Checkbox, channelLabel, LinkButton, Select, TextField } from "@/ui";
 import { Delivery, LastDelivery } from "./Delivery";
 import { CHANNELS, DIMENSIONS, dimensionsOf, oneOf, REPORTS } from "./model";
@@ -33,7 +33,7 @@ function initialSchedule(search: URLSearchParams, mailbox = ""): Schedule {
     frequency: "weekly",
     time: "08:00",
     time_zone: search.get("time_zone") ?? browserZone(),
-    language,
+    language: apiLanguage ?? "en",
     recipients: [],
     mailbox,
   };
@@ -120,7 +120,7 @@ function ScheduleFields({
           <Select label={t("reports.schedule.mailbox")} items={mailboxes} {...form.field("mailbox")} />
           <Select
             label={t("reports.schedule.language")}
-            items={(["en", "ja"] as const).map((id) => ({ id, label: LANGUAGES[id] }))}
+            items={(["en", "ja"] as const).map((id) => ({ id, label: nativeName(id) }))}
             {...form.field("language")}
           />
         </FieldRow>

@@ -1,8 +1,11 @@
 import type { paths } from "@kaiwa/sdk";
 import { keepPreviousData, useInfiniteQuery, useQuery } from "@tanstack/react-query";
 import { api, defaultName, unwrap } from "@/data";
-import { language } from "@/i18n";
+import { apiLanguage, language } from "@/i18n";
 import type { ReportQuery, Summary } from "./model";
+
+/** The parameter for the language of a report. Nodes of version 1.0 refuse `locale`. */
+export const reportLanguage = apiLanguage === language ? { language: apiLanguage } : { locale: language };
 
 const REBUILD_POLL_MS = 10_000;
 
@@ -21,7 +24,9 @@ export function useSummary(query: ReportQuery) {
   return useQuery({
     queryKey: ["reports", "summary", query],
     queryFn: ({ signal }) =>
-      unwrap(api.GET("/v1/reports/summary", { params: { query: { ...query, language } }, signal })) as Promise<Summary>,
+      unwrap(
+        api.GET("/v1/reports/summary", { params: { query: { ...query, ...reportLanguage } }, signal }),
+      ) as Promise<Summary>,
     select: withLabels,
     placeholderData: keepPreviousData,
     staleTime: 0,

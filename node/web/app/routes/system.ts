@@ -8,7 +8,7 @@ export const systemRoute = createRoute({
   getParentRoute: () => rootRoute,
   path: "/system/$",
   component: lazyPage(
-    async () => (await Promise.all([import("@/system/SystemPage"), loadCatalog("system")]))[0],
+    async () => (await Promise.all([import("@/system/SystemPage"), loadCatalog("system"), loadCatalog("people")]))[0],
     "SystemPage",
   ),
 });

@@ -5,7 +5,7 @@ import { Button } from "react-aria-components";
 import { hasDrafts } from "@/conversation/drafts/drafts";
 import { useOutbox } from "@/conversation/outbox/store";
 import { errorMessage, signOut, useAgentState, useSession } from "@/data";
-import { LANGUAGES, type Language, language, setLanguage, t } from "@/i18n";
+import { LANGUAGES, language, nativeName, setLanguage, t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import { Isolated } from "@/navigation/Isolated";
 import { THEMES, usePreferences } from "@/navigation/preferences";
@@ -58,15 +58,13 @@ export function UserMenu() {
       icon: THEME_ICONS[theme],
       run: () => usePreferences.setState({ theme }),
     })),
-    ...(Object.keys(LANGUAGES) as Language[])
-      .filter((code) => code !== language)
-      .map((code) => ({
-        id: `language.${code}`,
-        label: `${t("shell.language")}: ${LANGUAGES[code]}`,
-        group,
-        searchOnly: true,
-        run: () => setLanguage(code),
-      })),
+    ...LANGUAGES.filter((code) => code !== language).map((code) => ({
+      id: `language.${code}`,
+      label: `${t("shell.language")}: ${nativeName(code)}`,
+      group,
+      searchOnly: true,
+      run: () => setLanguage(code),
+    })),
     { id: "signOut", label: t("shell.signOut"), group, icon: LogOut, destructive: true, run: requestSignOut },
   ]);
 
@@ -113,7 +111,7 @@ export function UserMenu() {
             ))}
           </MenuSection>
           <MenuSection title={t("shell.language")} selectionMode="single" selectedKeys={[language]}>
-            {(Object.keys(LANGUAGES) as Language[]).map((code) => (
+            {LANGUAGES.map((code) => (
               <MenuItem
                 key={code}
                 id={code}
@@ -121,7 +119,7 @@ export function UserMenu() {
                 icon={Languages}
                 onAction={() => code !== language && setLanguage(code)}
               >
-                {LANGUAGES[code]}
+                {nativeName(code)}
               </MenuItem>
             ))}
           </MenuSection>

@@ -3,8 +3,9 @@ import { useQuery } from "@tanstack/react-query";
 import { Ellipsis } from "lucide-react";
 import { useState } from "react";
 import { unwrap } from "@/data";
-import { language, t } from "@/i18n";
-import { Avatar, Badge, ConfirmDialog, humanize, IconButton, Menu, MenuItem, MenuTrigger, toast } from "@/ui";
+import { apiLanguage, t } from "@/i18n";
+import { roleName } from "@/settings/people/access";
+import { Avatar, Badge, ConfirmDialog, IconButton, Menu, MenuItem, MenuTrigger, toast } from "@/ui";
 import { operator, refreshAll, tenantPath } from "./api";
 import { type AccountLink, invite, PersonDialog } from "./dialogs";
 import { List, Loaded } from "./parts";
@@ -69,7 +70,7 @@ export function Members(props: MembersProps) {
                 </span>
               </th>
               <td>{member.email ?? "–"}</td>
-              <td>{humanize(member.role)}</td>
+              <td>{roleName(member.role)}</td>
               <td>
                 <Badge tone={TONES[accountState(member)]}>{t(`system.account.${accountState(member)}`)}</Badge>
               </td>
@@ -88,7 +89,7 @@ export function Members(props: MembersProps) {
 function Recovery({ tenant, member, onLink }: MembersProps & { member: Member }) {
   const { agent, name } = member;
   const params = { path: { tenant, agent } };
-  const delivery = { params, body: { language } };
+  const delivery = { params, body: { language: apiLanguage } };
   const state = accountState(member);
   const saved = () => toast.success(t("common.saved"));
   const actions = [

@@ -3,7 +3,7 @@ import { useQuery } from "@tanstack/react-query";
 import { useState } from "react";
 import { unwrap } from "@/data";
 import { FormDialog } from "@/forms/FormDialog";
-import { language, t } from "@/i18n";
+import { apiLanguage, t } from "@/i18n";
 import { Banner, Button, Dialog, formatDateTime, TextField } from "@/ui";
 import { operator, refreshAll, tenantPath, tenantsQuery } from "./api";
 import { Copyable } from "./parts";
@@ -12,7 +12,10 @@ export type AccountLink = Schemas["AccountLink"];
 
 export const invite = (tenant: string, person: Schemas["InvitationRequest"]) =>
   unwrap(
-    operator.POST("/v1/admin/tenants/{tenant}/invitations", { ...tenantPath(tenant), body: { ...person, language } }),
+    operator.POST("/v1/admin/tenants/{tenant}/invitations", {
+      ...tenantPath(tenant),
+      body: { ...person, language: apiLanguage },
+    }),
   );
 
 function newTenantId(): string {

@@ -6,11 +6,11 @@ export type MessageKey = keyof typeof en;
 export type Catalog = Record<MessageKey, string>;
 
 const loaders = import.meta.glob<Catalog>(["./locales/*.json", "!./locales/en.json"], { import: "default" });
+const BUILT_IN = ["en", ...Object.keys(loaders).map((path) => path.slice("./locales/".length, -".json".length))];
+/** The languages that the operator has added or corrected. See `src/translations.rs`. */
+const added = (globalThis as { kaiwaTranslations?: { widget: string[] } }).kaiwaTranslations?.widget ?? [];
 /** The tags of the languages that have a catalog. */
-export const LANGUAGES = [
-  "en",
-  ...Object.keys(loaders).map((path) => path.slice("./locales/".length, -".json".length)),
-];
+export const LANGUAGES = [...new Set([...BUILT_IN, ...added])];
 
 /** The tag of the current catalog, such as `de`. */
 export let language = "en";
@@ -23,7 +23,7 @@ let latestRequest = 0;
 export let chosenLanguage: string | undefined;
 let choiceKey = "";
 
-export const direction = () => (/^(ar|fa|he|ur)\b/.test(language) ? "rtl" : "ltr");
+export const direction = () => (/^(ar|ckb|dv|fa|he|ps|sd|ug|ur|yi)\b/.test(language) ? "rtl" : "ltr");
 
 /** Parses a language tag, also one such as `pt_BR`. Returns `undefined` if it is invalid. */
 export function parseTag(tag: string | null | undefined): Intl.Locale | undefined {
@@ -45,15 +45,28 @@ export function matchLanguage(wanted: string, available: string[]): string | und
   return matches.includes(wanted) ? wanted : matches[0];
 }
 
+/** Returns the catalog of one of `LANGUAGES`. Messages that are missing or empty come from a built-in catalog. */
+async function download(tag: string): Promise<Catalog> {
+  const script = import.meta.url;
+  const layers = await Promise.all([
+    en,
+    loaders[`./locales/${matchLanguage(tag, BUILT_IN)}.json`]?.(),
+    added.includes(tag) && fetch(new URL(`../translations/widget/${tag}.json`, script)).then((file) => file.json()),
+  ]);
+  return Object.fromEntries(
+    layers.flatMap((layer) => Object.entries(layer || {})).filter(([, text]) => text),
+  ) as Catalog;
+}
+
 /** Switches to the customer's choice, the first of `preferred` that has a catalog, or English. Changes nothing if the download fails. */
 export async function setLanguage(preferred: readonly (string | null | undefined)[]): Promise<void> {
   const request = ++latestRequest;
   const tag =
     parseTag([chosenLanguage, ...preferred].find((one) => one && matchLanguage(one, LANGUAGES)))?.baseName ?? "en";
   const match = matchLanguage(tag, LANGUAGES) ?? "en";
-  const loaded = await (loaders[`./locales/${match}.json`]?.().catch(console.error) ?? en);
+  const loaded = await download(match).catch(console.error);
   if (!loaded || request !== latestRequest || tag === locale) return;
-  [catalog, language, locale] = [{ ...en, ...loaded }, match, tag];
+  [catalog, language, locale] = [loaded, match, tag];
   languageChanged.emit();
 }
 

@@ -10,11 +10,13 @@ const placeholders = (catalog: Catalog) =>
   Object.fromEntries(Object.entries(catalog).map(([key, text]) => [key, text.match(/{\w+}|[{}]/g)?.sort() ?? []]));
 
 test("the documented languages have catalogs", () => {
-  expect([...LANGUAGES].sort().join(" ")).toBe("ar de en es fr he it ja ko nl pl pt tr zh-Hans zh-Hant");
+  expect(LANGUAGES).toEqual(
+    expect.arrayContaining("ar de en es fr he it ja ko nl pl pt tr zh-Hans zh-Hant".split(" ")),
+  );
 });
 
 test("a regional tag selects the closest catalog", () => {
-  const matches = ["de-CH", "pt_BR", "zh", "zh-TW", "zh-HK", "iw", "sw"].map((tag) => matchLanguage(tag, LANGUAGES));
+  const matches = ["de-CH", "pt_BR", "zh", "zh-TW", "zh-HK", "iw", "zxx"].map((tag) => matchLanguage(tag, LANGUAGES));
   expect(matches).toEqual(["de", "pt", "zh-Hans", "zh-Hant", "zh-Hant", "he", undefined]);
 });
 

@@ -8,7 +8,7 @@ import {
   SecretField,
   useResourceList,
 } from "@/forms";
-import { t } from "@/i18n";
+import { serverText, t } from "@/i18n";
 import { Banner, Button, Card, LinkButton, SkeletonRows, TextField } from "@/ui";
 import styles from "../Ai.module.css";
 import { useMcpTools } from "./queries";
@@ -29,7 +29,7 @@ function OfferedTools({ server }: { server: Item<"mcp_server"> }) {
             </Button>
           }
         >
-          {error.message}
+          {serverText(error.message)}
         </Banner>
       )}
       {data?.length === 0 && <Hint>{t("ai.mcp.none")}</Hint>}

@@ -16,9 +16,8 @@ import {
   ListField,
   TagsField,
 } from "@/forms";
-import { t } from "@/i18n";
+import { serverSentence, serverText, t } from "@/i18n";
 import { nameOf, type Policy, usePolicyDraft } from "@/settings/policy";
-import { asSentence } from "@/settings/policy/Findings";
 import styles from "@/settings/policy/Policy.module.css";
 import { TENANT } from "@/settings/policy/queries";
 import { requireComplete } from "@/settings/policy/review";
@@ -61,7 +60,7 @@ function Outcome({ result, policy }: { result: Schemas["RuleTestResponse"]; poli
       </Properties>
       {availability && <Hint>{availabilityText(availability)}</Hint>}
       {Object.entries(failed).map(([name, reason]) => (
-        <Hint key={name}>{t("policy.test.failed", { name, reason })}</Hint>
+        <Hint key={name}>{t("policy.test.failed", { name, reason: serverText(reason) })}</Hint>
       ))}
     </>
   );
@@ -112,7 +111,9 @@ export function Tester() {
       </Form>
       <div aria-live="polite" className={styles.stack}>
         {isCurrent && test.error && (
-          <Banner tone="danger">{fieldProblems(test.error)[0]?.detail ?? asSentence(errorMessage(test.error))}</Banner>
+          <Banner tone="danger">
+            {fieldProblems(test.error)[0]?.detail ?? serverSentence(errorMessage(test.error))}
+          </Banner>
         )}
         {isCurrent && test.data && <Outcome result={test.data} policy={policy} />}
       </div>

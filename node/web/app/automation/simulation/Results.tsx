@@ -1,9 +1,8 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { Chart } from "@/charts";
 import { Advanced, Hint } from "@/forms";
-import { t } from "@/i18n";
+import { serverSentence, t } from "@/i18n";
 import { Comparison } from "@/settings/policy/Comparison";
-import { asSentence } from "@/settings/policy/Findings";
 import styles from "@/settings/policy/Policy.module.css";
 import { Banner, Card, formatDuration } from "@/ui";
 
@@ -16,7 +15,7 @@ export function Results({ result: { recorded, runs } }: { result: Schemas["Repla
   const names = [t("policy.simulation.first"), t("policy.simulation.second")] as const;
   const queues = Object.keys({ ...first.queues, ...second.queues }).sort();
   const notes = runs.flatMap(({ notes, beyond_known_patience: count }, index) =>
-    [...notes.slice(0, 5).map(asSentence), ...(count ? [t("policy.simulation.patience", { count })] : [])].map(
+    [...notes.slice(0, 5).map(serverSentence), ...(count ? [t("policy.simulation.patience", { count })] : [])].map(
       (note) => `${names[index]}: ${note}`,
     ),
   );

@@ -3,7 +3,7 @@ import { keepPreviousData, useMutation, useQuery } from "@tanstack/react-query";
 import { CalendarClock, CircleAlert, CirclePause, Paperclip } from "lucide-react";
 import { useState } from "react";
 import { api, customerName, errorMessage, keys, unwrap, useNames, useSession } from "@/data";
-import { t } from "@/i18n";
+import { serverText, t } from "@/i18n";
 import { Button, ErrorState, formatDateTime, TextField, toast } from "@/ui";
 import { accessTo } from "../access";
 import { prepareReply } from "../claim";
@@ -137,7 +137,10 @@ function ScheduledReply(props: ReplyProps) {
         <span>
           <strong>
             {reason
-              ? t(`conversation.later.reason.${reason}`, { name: customerName(conversation), detail: reply.detail })
+              ? t(`conversation.later.reason.${reason}`, {
+                  name: customerName(conversation),
+                  detail: serverText(reply.detail ?? ""),
+                })
               : t("conversation.later.done", { time: formatDateTime(reply.send_at_ms) })}
           </strong>
           {author && !isOwn && ` · ${agentName(author)}`}

@@ -1,6 +1,6 @@
 import type { EntryContent, Party, Schemas } from "@kaiwa/sdk";
 import type { useNames } from "@/data";
-import { isMessageKey, t } from "@/i18n";
+import { isMessageKey, serverPhrase, serverText, t } from "@/i18n";
 import { channelLabel, formatDateTime, humanize, priorityLabel } from "@/ui";
 import { isEcho } from "./chat/model";
 import { authorOf, hasFailed } from "./rows";
@@ -30,7 +30,7 @@ export function authorName(
 /** Describes an `undelivered` entry. */
 export function describeFailure({ why, unconfirmed }: Schemas["EntryContentUndelivered"]): string {
   const outcome = t(unconfirmed ? "conversation.notConfirmed" : "conversation.notDelivered");
-  return why ? `${outcome}: ${why}` : outcome;
+  return why ? `${outcome}: ${serverText(why)}` : outcome;
 }
 
 function describeUpdate({ by, change }: Schemas["EntryContentUpdated"], names: Names): string {
@@ -69,7 +69,7 @@ export function actionLabel(type: string): string {
 /** Says why an action was not applied. */
 export function describeActionError(action: string, error: Schemas["ActionError"]): string {
   const key = `conversation.automation.error.${error.code}`;
-  const reason = isMessageKey(key) ? t(key) : error.detail.replace(/`([^`]*)`/g, "“$1”");
+  const reason = isMessageKey(key) ? t(key) : serverPhrase(error.detail);
   return t(`conversation.automation.${hasFailed({ error }) ? "failed" : "skipped"}`, {
     action: actionLabel(action),
     reason,
@@ -129,7 +129,7 @@ export function describeEvent(content: EntryContent, names: Names): string {
     case "email":
       return t("conversation.from", { address: content.from.address });
     case "download_failed":
-      return t("conversation.chat.media.failed", { reason: content.why });
+      return t("conversation.chat.media.failed", { reason: serverText(content.why) });
     case "redacted":
       return t("conversation.event.redacted");
     case "channel_changed":

@@ -10,7 +10,7 @@ import { bind } from "../scope";
 import { isEqual } from "../values";
 import { type FieldProps, typed } from "./field";
 import { isCode, isLocalized, REFERENCES } from "./hints";
-import { valueLabel } from "./labels";
+import { schemaText, valueLabel } from "./labels";
 import type { Schema } from "./model";
 import styles from "./SchemaForm.module.css";
 
@@ -51,7 +51,11 @@ function stringControl(props: FieldProps): ReactNode {
       multiline={code || value.includes("\n") || (schema.maxLength ?? 0) > LINE_MAX_LENGTH || id.endsWith(".signature")}
       rows={value.split("\n").length}
       spellCheck="false"
-      placeholder={typeof schema.example === "string" ? t("settings.example", { value: schema.example }) : undefined}
+      placeholder={
+        typeof schema.example === "string"
+          ? t("settings.example", { value: schemaText(`${id}.example`) ?? schema.example })
+          : undefined
+      }
       className={code ? styles.code : undefined}
       value={value}
       onChange={onChange}

@@ -19,7 +19,7 @@ export function pathLabel(path: readonly string[]): string {
 
 export const valueLabel = (value: string) => schemaText(`value.${value}`) ?? humanize(value);
 
-/** Returns a field's help text. Unless the catalog has one, it is the API reference's, which exists only in English. */
+/** Returns a field's help text. A field of a newer node has only the API reference's, which is in English. */
 export function fieldHint(key: string, type: string, description?: string): string | undefined {
   const fallback = description?.replace(/,?\s+in\s+milliseconds/g, "").replace(/`([^`]*)`/g, "“$1”");
   return schemaText(`${type}.${key}.hint`, `${key}.hint`) ?? fallback;

@@ -60,7 +60,7 @@ import {
 } from "lucide-react";
 import type { ComponentType } from "react";
 import type { Module, Session } from "@/data";
-import { type LAZY_CATALOGS, type MessageKey, withCatalogs } from "@/i18n";
+import { type LazyArea, type MessageKey, withCatalogs } from "@/i18n";
 import { lazyPage } from "@/navigation/lazyPage";
 
 export type Suffix<Key, Prefix extends string> = Key extends `${Prefix}${infer Rest}` ? Rest : never;
@@ -80,7 +80,7 @@ export interface Page {
 function lazy<Name extends string>(
   load: () => Promise<Record<NoInfer<Name>, ComponentType>>,
   name: Name,
-  ...catalogs: (keyof typeof LAZY_CATALOGS)[]
+  ...catalogs: LazyArea[]
 ): Page["component"] {
   return lazyPage<Record<string, ComponentType>, string>(() => withCatalogs(load(), ...catalogs), name);
 }

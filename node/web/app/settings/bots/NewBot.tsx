@@ -17,7 +17,7 @@ import {
   Tiles,
   usePageLocation,
 } from "@/forms";
-import { isMessageKey, LANGUAGES, language, t } from "@/i18n";
+import { apiLanguage, isMessageKey, language, t } from "@/i18n";
 import { Banner, Button, Dialog, TextField } from "@/ui";
 import { flowTemplate } from "../templates";
 import { keepLanguages, renameStep } from "./flow/edits";
@@ -82,7 +82,7 @@ function CreateDialog({ entries }: { entries: BotEntry[] }) {
   const sample = flowTemplate(search.get("template") ?? "");
   const original = entries.find(({ name }) => name === search.get("copy"));
   const [input, setInput] = useState("");
-  const [languages, setLanguages] = useState<string[]>([language]);
+  const [languages, setLanguages] = useState<string[]>([apiLanguage ?? "en"]);
   const [chosenQueues, setQueues] = useState<string[]>();
   const people = directory?.agents.filter(({ bot }) => !bot) ?? [];
   const name = deriveName("bot", input.trim(), namesOf(entries));
@@ -141,7 +141,7 @@ function CreateDialog({ entries }: { entries: BotEntry[] }) {
         <ChoicesField
           label={t("bots.languages")}
           description={t("bots.languages.hint")}
-          items={Object.keys(LANGUAGES).map((id) => ({ id, label: languageName(id) }))}
+          items={["en", "ja"].map((id) => ({ id, label: languageName(id) }))}
           value={languages}
           onChange={(next) => next.length && setLanguages(next)}
         />

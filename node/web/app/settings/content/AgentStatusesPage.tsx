@@ -1,3 +1,4 @@
+import { statusName } from "@/agent/status";
 import { attempt } from "@/conversation/operations";
 import { useDirectory } from "@/data";
 import { changeResources, ResourcePage, useCanWrite, useResourceList } from "@/forms";
@@ -19,7 +20,9 @@ function BuiltInStatuses() {
   );
   return (
     <Banner tone="info" action={action}>
-      {t("resources.agentStatus.builtIn", { names: names.join(", ") })}
+      {t("resources.agentStatus.builtIn", {
+        names: names.map((reason) => statusName({ state: "away", reason })).join(", "),
+      })}
     </Banner>
   );
 }

@@ -3,7 +3,7 @@ import { useMutation } from "@tanstack/react-query";
 import { CircleAlert, CircleCheck, Clock, TriangleAlert } from "lucide-react";
 import { attempt } from "@/conversation/operations";
 import { useDirectory } from "@/data";
-import { t } from "@/i18n";
+import { serverText, t } from "@/i18n";
 import { Badge, Banner, Button, formatDateTime, LinkButton } from "@/ui";
 import styles from "./Mailboxes.module.css";
 import { ensureQueue, type Mailbox, signIn, useCanEdit } from "./queries";
@@ -44,7 +44,7 @@ export function Failures({ of }: { of: { receiving?: Failure | null; sending?: F
           <p>{t(`mailboxes.error.${failure.code}`)}</p>
           <p className={styles.reason}>
             {failure.since_ms && `${t("mailboxes.failure.since", { time: formatDateTime(failure.since_ms) })} · `}
-            <span lang="en">{failure.reason}</span>
+            {serverText(failure.reason)}
           </p>
         </Banner>
       )
@@ -120,7 +120,7 @@ export function Problems({ mailbox: { name, health, warnings, sign_in_required }
           )
         ) : (
           <Banner key={message} tone="warning">
-            {message}
+            {serverText(message)}
           </Banner>
         ),
       )}

@@ -19,7 +19,7 @@ import {
   useResourceList,
 } from "@/forms";
 import { ResourceHistory } from "@/forms/ResourceActions";
-import { t } from "@/i18n";
+import { serverSentence, t } from "@/i18n";
 import {
   Banner,
   Button,
@@ -44,7 +44,6 @@ import styles from "../email/Mailboxes.module.css";
 import { CredentialsForm } from "./CredentialsForm";
 import { HealthBadge, Problems } from "./Health";
 import { LimitsCard } from "./LimitsCard";
-import { sentence } from "./labels";
 import { Steps } from "./parts";
 import {
   type Account,
@@ -104,7 +103,7 @@ function ConnectionCard({ service, account }: { service: Service; account: Accou
           </Properties>
           {check.data?.error && (
             <Banner tone="danger" title={t("messaging.checkFailed", { service: service.title })}>
-              <p lang="en">{sentence(check.data.error.detail)}</p>
+              <p>{serverSentence(check.data.error.detail)}</p>
             </Banner>
           )}
           {canEdit && (

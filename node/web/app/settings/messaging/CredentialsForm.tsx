@@ -1,10 +1,10 @@
 import { useMutation } from "@tanstack/react-query";
 import { type ReactNode, useEffect, useRef, useState } from "react";
 import { ApiError, errorMessage } from "@/data";
-import { t } from "@/i18n";
+import { serverSentence, t } from "@/i18n";
 import { Banner, Button, Form, TextField } from "@/ui";
 import styles from "../email/Mailboxes.module.css";
-import { fieldHint, fieldLabel, sentence } from "./labels";
+import { fieldHint, fieldLabel } from "./labels";
 import type { Account, Service } from "./queries";
 
 interface CredentialsFormProps {
@@ -35,7 +35,7 @@ export function CredentialsForm({ service, saved, onSave, fields, advancedFields
     if (failure?.code === "secret_required") return t("messaging.secretRequired");
     return failure?.code === "missing_field"
       ? t("settings.required")
-      : sentence(problem.detail.replace(`\`${key}\` is invalid: `, ""));
+      : serverSentence(problem.detail.replace(`\`${key}\` is invalid: `, ""));
   }
   useEffect(() => {
     const input = failure && root.current?.querySelector<HTMLElement>("[aria-invalid=true]");
@@ -83,7 +83,7 @@ export function CredentialsForm({ service, saved, onSave, fields, advancedFields
         {submit.error && !asked.some(({ key }) => errorOf(key)) && (
           <Banner tone="danger" title={t("messaging.checkFailed", { service: service.title })}>
             {failure && ["check_failed", "already_exists"].includes(failure.code)
-              ? sentence(failure.errors[0]?.detail ?? failure.message)
+              ? serverSentence(failure.errors[0]?.detail ?? failure.message)
               : errorMessage(submit.error)}
           </Banner>
         )}

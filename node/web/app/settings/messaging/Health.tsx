@@ -4,10 +4,9 @@ import { CircleAlert, CircleCheck, Clock, Pause, TriangleAlert } from "lucide-re
 import type { ReactNode } from "react";
 import { attempt } from "@/conversation/operations";
 import { useCanWrite } from "@/forms";
-import { isMessageKey, t } from "@/i18n";
+import { isMessageKey, serverSentence, t } from "@/i18n";
 import { Badge, Banner, Button, channelLabel, formatDateTime, LinkButton } from "@/ui";
 import styles from "../email/Mailboxes.module.css";
-import { sentence } from "./labels";
 import { type Account, dismissProblems } from "./queries";
 
 /** Returns whether a problem stops the account. The others expire after a day. */
@@ -41,7 +40,7 @@ function Problem({ problem, action }: { problem: Schemas["ChannelProblem"]; acti
       tone={isFailure(problem) ? "danger" : "warning"}
       title={t(isMessageKey(key) ? key : "mailboxes.state.warning")}
     >
-      <p lang="en">{sentence(problem.detail)}</p>
+      <p>{serverSentence(problem.detail)}</p>
       <p className={styles.reason}>{t("mailboxes.failure.since", { time: formatDateTime(problem.since_ms) })}</p>
       {problem.conversation && (
         <Link to="/conversations/$number" params={{ number: problem.conversation }}>
@@ -84,7 +83,7 @@ export function Problems({ account: { name, channel, health, warnings, paused } 
           </Banner>
         ) : (
           <Banner key={message} tone="warning">
-            {sentence(message)}
+            {serverSentence(message)}
           </Banner>
         ),
       )}

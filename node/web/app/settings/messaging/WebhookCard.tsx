@@ -1,10 +1,10 @@
 import { useMutation } from "@tanstack/react-query";
 import { CircleCheck } from "lucide-react";
 import { Actions, FieldGroup, Hint, LocalAddressNotice, useAction, useCanWrite } from "@/forms";
-import { t } from "@/i18n";
+import { serverSentence, t } from "@/i18n";
 import { Badge, Banner, Button, Card, formatDateTime } from "@/ui";
 import styles from "../email/Mailboxes.module.css";
-import { fieldLabel, sentence, serviceText } from "./labels";
+import { fieldLabel, serviceText } from "./labels";
 import { CopyValue, Instructions } from "./parts";
 import { type Account, registerWebhook, type Service, updateAccount, useOutcomes } from "./queries";
 import { KAKAO_REPLY, kannelService, slackManifest, TWILIO_RETRIES } from "./snippets";
@@ -99,7 +99,7 @@ export function WebhookCard({ service, account, url, isSetup }: WebhookProps & {
     >
       {failure && (
         <Banner tone="danger" title={t("messaging.webhook.failed", { service: service.title })}>
-          <p lang="en">{sentence(failure)}</p>
+          <p>{serverSentence(failure)}</p>
         </Banner>
       )}
       {!registeredAt && service.id !== "kannel" && <LocalAddressNotice url={url} />}

@@ -21,7 +21,3 @@ export const fieldHint = (service: Service, key: string) =>
  */
 export const serviceText = (service: Service, part: "about" | "before" | "webhook" | "after") =>
   lookUp(service, `${service.id}.${part}`);
-
-/** Turns the server's description of a problem into a sentence. */
-export const sentence = (detail: string) =>
-  detail.replace(/^./, (first) => first.toUpperCase()).replace(/`([^`]*)`/g, "“$1”");

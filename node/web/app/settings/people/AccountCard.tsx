@@ -4,7 +4,7 @@ import { type ReactNode, useState } from "react";
 import { ApiError, api, unwrap, useCan, useSession } from "@/data";
 import { CopyField, inWorkspace, refreshSettings, useAction } from "@/forms";
 import { FormDialog } from "@/forms/FormDialog";
-import { language, t } from "@/i18n";
+import { apiLanguage, t } from "@/i18n";
 import {
   Button,
   Card,
@@ -83,7 +83,7 @@ function AccountMenu({ person }: { person: Person }) {
   const showInvitation = (link: Schemas["AccountLink"]) =>
     reveal(<AccountLinkField label={t("people.link.invitation")} link={link} />);
   async function resetPassword() {
-    const link = await unwrap(api.POST(`${AGENT}/password-reset`, { ...target, body: { language } }));
+    const link = await unwrap(api.POST(`${AGENT}/password-reset`, { ...target, body: { language: apiLanguage } }));
     reveal(<AccountLinkField label={t("people.link.reset")} link={link} />);
   }
   async function createTemporaryLink() {
@@ -113,7 +113,9 @@ function AccountMenu({ person }: { person: Person }) {
     );
   }
   const resend = () =>
-    unwrap(api.POST(`${INVITATIONS}/{agent}/resend`, { ...target, body: { language } })).then(showInvitation);
+    unwrap(api.POST(`${INVITATIONS}/{agent}/resend`, { ...target, body: { language: apiLanguage } })).then(
+      showInvitation,
+    );
   const emailProps = { initial: account.email, onClose: () => setForm(undefined) };
 
   return (
@@ -147,7 +149,9 @@ function AccountMenu({ person }: { person: Person }) {
           title={t("people.inviteOne")}
           submitLabel={t("people.invite.submit", { count: 0 })}
           onSubmit={({ email }) =>
-            unwrap(api.POST(INVITATIONS, { ...inWorkspace(), body: { agent, email, language } })).then(showInvitation)
+            unwrap(api.POST(INVITATIONS, { ...inWorkspace(), body: { agent, email, language: apiLanguage } })).then(
+              showInvitation,
+            )
           }
         />
       )}

@@ -3,7 +3,7 @@ import { useMutation } from "@tanstack/react-query";
 import { useState } from "react";
 import { api, errorMessage, unwrap, useDirectory, useSession } from "@/data";
 import { CopyField, inWorkspace, LocalAddressNotice, QueuesField, refreshSettings, TeamsField } from "@/forms";
-import { language, t } from "@/i18n";
+import { apiLanguage, serverText, t } from "@/i18n";
 import { Banner, Button, Dialog, formatDateTime, TextField } from "@/ui";
 import { RoleField, useDefaultRole } from "./access";
 import { parseInvitees } from "./addresses";
@@ -16,7 +16,9 @@ export function AccountLinkField({ label, link }: { label: string; link: Schemas
   return (
     <>
       <CopyField label={label} value={link.url} description={description} />
-      {link.email_error && <Banner tone="warning">{t("people.link.failed", { reason: link.email_error })}</Banner>}
+      {link.email_error && (
+        <Banner tone="warning">{t("people.link.failed", { reason: serverText(link.email_error) })}</Banner>
+      )}
     </>
   );
 }
@@ -56,7 +58,7 @@ export function InviteDialog({ people, canSendEmail, onClose }: InviteDialogProp
       const name = known?.settings.name ?? (names.has(wanted) ? email : wanted);
       names.add(name);
       try {
-        const body = { email, name, role, queues, teams: teams.length ? teams : undefined, language };
+        const body = { email, name, role, queues, teams: teams.length ? teams : undefined, language: apiLanguage };
         const link = await unwrap(api.POST(INVITATIONS, { ...inWorkspace(), body }));
         setLinks((others) => ({ ...others, [email]: link }));
       } catch (error) {

@@ -3,14 +3,11 @@ import { useQuery } from "@tanstack/react-query";
 import { CircleAlert, TriangleAlert } from "lucide-react";
 import { Link } from "react-aria-components";
 import { Advanced } from "@/forms";
-import { isMessageKey, t } from "@/i18n";
+import { isMessageKey, serverSentence, t } from "@/i18n";
 import { usePolicyDraft } from "./draft";
 import { type Policy, subjectAt, subjectsOf } from "./model";
 import styles from "./Policy.module.css";
 import { findingsQuery } from "./queries";
-
-export const asSentence = (text: string) =>
-  text.replace(/^./, (first) => first.toUpperCase()).replace(/`([^`]*)`/g, "“$1”");
 
 interface FindingsProps {
   findings: Schemas["FindingBody"][];
@@ -36,10 +33,10 @@ export function Findings({ findings, policy, onNavigate }: FindingsProps) {
                   {subject.title}
                 </Link>
               ) : (
-                asSentence(of)
+                serverSentence(of)
               )}
               {": "}
-              {isMessageKey(key) ? t(key) : asSentence(message)}
+              {isMessageKey(key) ? t(key) : serverSentence(message)}
             </p>
           </li>
         );

@@ -3,12 +3,12 @@ import { FlaskConical } from "lucide-react";
 import { useState } from "react";
 import { ApiError, errorMessage, useCanInAllQueues } from "@/data";
 import { Actions, Hint, isConflict, refreshSettings } from "@/forms";
-import { t } from "@/i18n";
+import { serverSentence, t } from "@/i18n";
 import { Banner, Button, Dialog, LinkButton, TextField, toast } from "@/ui";
 import { Changes } from "./Changes";
 import { Comparison, MessageHint } from "./Comparison";
 import { setDraft } from "./draft";
-import { asSentence, Findings } from "./Findings";
+import { Findings } from "./Findings";
 import { type Queue, SIMULATION_PATH } from "./model";
 import styles from "./Policy.module.css";
 import { putPolicy, simulate } from "./queries";
@@ -117,7 +117,7 @@ export function ReviewDialog({
       {error && (
         <div ref={(element) => void element?.scrollIntoView({ block: "nearest" })}>
           <Banner tone="danger">
-            {asSentence(isRefused ? error.message : errorMessage(error)).replace(
+            {serverSentence(isRefused ? error.message : errorMessage(error)).replace(
               /que_\w+/g,
               (id) => `“${base.queues[id]?.name ?? id}”`,
             )}

@@ -1,7 +1,7 @@
 import { useState } from "react";
 import { api, unwrap, useCan, useNames } from "@/data";
 import { useAction, usePageLocation } from "@/forms";
-import { locale, t } from "@/i18n";
+import { locale, serverSentence, t } from "@/i18n";
 import { Banner, Button, LinkButton, Progress } from "@/ui";
 import styles from "./Plans.module.css";
 import { byId, isActive, type Job } from "./queries";
@@ -44,7 +44,7 @@ function Failure({ code, detail, conflicts, onDismiss }: NonNullable<Job["error"
   const groups = Map.groupBy(conflicts, ({ rules }) => list.format(rules.map((rule) => t(`planning.rule.${rule}`))));
   return (
     <Banner tone="danger" title={t(`planning.failed.${remedy ?? "other"}`)} onDismiss={onDismiss}>
-      {!conflicts.length && <p>{detail.replace(/^./, (first) => first.toUpperCase())}</p>}
+      {!conflicts.length && <p>{serverSentence(detail)}</p>}
       {[...groups].map(([rules, members]) => (
         <p key={rules}>
           {t("planning.conflict", { rules, agents: list.format(members.map(({ agent }) => agentName(agent))) })}

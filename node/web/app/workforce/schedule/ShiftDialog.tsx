@@ -6,6 +6,7 @@ import { t } from "@/i18n";
 import { Banner, Button, Dialog, Select, TextField } from "@/ui";
 import { addDays, clockAt, dateAt, daysFrom, formatDayName, MINUTE, timeOn, toClock } from "../calendar";
 import { ItemRow, named, PayField } from "../plans/fields";
+import { planName } from "../plans/names";
 import styles from "./Schedule.module.css";
 import { dragged, hasValidBreaks, lengthOf, moved, type Shift, STEP, shiftTimes } from "./shifts";
 import type { Schedule } from "./useEditor";
@@ -106,7 +107,7 @@ export function ShiftDialog({ shift: initial, isNew, view, settings, onSave, onC
         <Actions>
           {settings.shift_templates.map((template) => (
             <Button key={template.name} size="sm" onPress={() => applyTemplate(template)}>
-              {t("planning.template.use", { name: template.name })}
+              {t("planning.template.use", { name: planName(template.name) })}
             </Button>
           ))}
         </Actions>

@@ -3,6 +3,7 @@ import { Table } from "@/ui";
 import { colorsFor } from "@/ui/color";
 import { formatDayName, formatTimeRange } from "../calendar";
 import { formatHours } from "../plans/format";
+import { planName } from "../plans/names";
 import { AddShift, AgentCell, CoverageBars, CoverageLegend } from "./parts";
 import { type Day, isInvalid, type Row, type ShiftActions, type Slot } from "./rows";
 import styles from "./Schedule.module.css";
@@ -66,7 +67,7 @@ export function WeekGrid({ rows, days, slots, zone, actions }: WeekGridProps) {
       <tbody>
         {rows.map((row) => (
           <tr key={row.id}>
-            <AgentCell row={row} detail={`${formatHours(paidHours(row.shifts))} · ${row.contract}`} />
+            <AgentCell row={row} detail={`${formatHours(paidHours(row.shifts))} · ${planName(row.contract)}`} />
             {days.map((day) => cell(row, day))}
           </tr>
         ))}

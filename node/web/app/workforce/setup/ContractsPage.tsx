@@ -3,6 +3,7 @@ import { Advanced, FieldRow, Hint, NumberField, type Scope } from "@/forms";
 import { t } from "@/i18n";
 import { Select, TextField } from "@/ui";
 import { ClockField, HoursField, ItemRow, PayField, WeekdaysField } from "../plans/fields";
+import { planName } from "../plans/names";
 import { ListEditor, SetupForm } from "./SetupForm";
 
 type Rules = Scope<Schemas["Contract"]>;
@@ -19,14 +20,20 @@ export function ContractsPage() {
             newItem={{ name: "", rules: contracts[0]?.rules ?? {} }}
           >
             {(contract, remove, index) => {
-              const name = contract.value.name || t("planning.contract.new");
+              const name = planName(contract.value.name) || t("planning.contract.new");
               return (
                 <Advanced
                   title={index ? name : t("planning.contract.default", { name })}
                   defaultOpen={!index || !contract.value.name}
                 >
                   <ItemRow label={name} onRemove={contracts.length > 1 && remove}>
-                    <TextField isRequired label={t("common.name")} maxLength={64} {...contract.text("name")} />
+                    <TextField
+                      isRequired
+                      label={t("common.name")}
+                      maxLength={64}
+                      {...contract.text("name")}
+                      value={planName(contract.value.name)}
+                    />
                   </ItemRow>
                   <RuleFields rules={contract.at("rules")} />
                   <BreakFields rules={contract.at("rules")} />

@@ -10,7 +10,8 @@ import { TimeZoneField } from "@/forms/TimeZoneField";
 import { t } from "@/i18n";
 import { Badge, Button, Checkbox, IconButton, SearchField } from "@/ui";
 import { formatTimeIn, MINUTE } from "../calendar";
-import { ClockField, named, WEEKDAYS, WeekdaysField } from "../plans/fields";
+import { ClockField, WEEKDAYS, WeekdaysField } from "../plans/fields";
+import { planChoices, planName } from "../plans/names";
 import styles from "../plans/Plans.module.css";
 import { PLANNING, useSettings } from "../plans/queries";
 
@@ -47,7 +48,7 @@ function People({ all, settings }: { all: Agent[]; settings: Settings }) {
   const [selected, setSelected] = useState<string[]>([]);
   const [editing, setEditing] = useState<Agent[]>();
   const { contains } = useFilter({ sensitivity: "base" });
-  const contractOf = ({ profile }: Agent) => profile.contract ?? settings.contracts[0]?.name;
+  const contractOf = ({ profile }: Agent) => planName(profile.contract ?? settings.contracts[0]?.name);
   const matches = all.filter((agent) =>
     contains([agent.name, contractOf(agent), ...agent.queues].join(" "), search.trim()),
   );
@@ -109,7 +110,7 @@ function People({ all, settings }: { all: Agent[]; settings: Settings }) {
           },
           {
             label: t("planning.template"),
-            cell: ({ profile }) => profile.shift_template ?? t("planning.people.flexible"),
+            cell: ({ profile }) => planName(profile.shift_template ?? t("planning.people.flexible")),
             isSecondary: true,
           },
           {
@@ -177,14 +178,14 @@ function ProfileDialog({ agents, settings, onClose }: { agents: Agent[]; setting
       <FieldRow>
         <ChoiceField
           label={t("planning.contract")}
-          items={named(settings.contracts.map(({ name }) => name))}
+          items={planChoices(settings.contracts)}
           {...choice("contract", settings.contracts[0]?.name)}
         />
         <ChoiceField
           isOptional
           label={t("planning.template")}
           placeholder={t("planning.people.flexible")}
-          items={named(settings.shift_templates.map(({ name }) => name))}
+          items={planChoices(settings.shift_templates)}
           {...choice("shift_template")}
         />
       </FieldRow>

@@ -1,6 +1,7 @@
 import { t } from "@/i18n";
 import { Card, TextField } from "@/ui";
 import { ClockField, HoursField, ItemRow } from "../plans/fields";
+import { planName } from "../plans/names";
 import { ListEditor, SetupForm } from "./SetupForm";
 
 const NEW_TEMPLATE = { name: "", start_minute: 540, minutes: 510 };
@@ -16,8 +17,14 @@ export function TemplatesPage() {
             newItem={NEW_TEMPLATE}
           >
             {(template, remove) => (
-              <ItemRow label={template.value.name || t("planning.template")} onRemove={remove}>
-                <TextField isRequired label={t("common.name")} maxLength={64} {...template.text("name")} />
+              <ItemRow label={planName(template.value.name) || t("planning.template")} onRemove={remove}>
+                <TextField
+                  isRequired
+                  label={t("common.name")}
+                  maxLength={64}
+                  {...template.text("name")}
+                  value={planName(template.value.name)}
+                />
                 <ClockField isRequired label={t("planning.start")} {...template.field("start_minute")} />
                 <HoursField
                   label={t("planning.template.length")}

@@ -1,7 +1,7 @@
 import { useQuery } from "@tanstack/react-query";
 import { api, unwrap } from "@/data";
 import { CopyField, Loaded } from "@/forms";
-import { language, t } from "@/i18n";
+import { apiLanguage, t } from "@/i18n";
 import { Banner, Button, Dialog, formatDate } from "@/ui";
 import { failureText, useChange } from "./queries";
 
@@ -13,7 +13,7 @@ export function CalendarDialog({ onClose }: { onClose: () => void }) {
     queryFn: () => unwrap(api.GET(PATH)),
     gcTime: 0,
   });
-  const create = useChange(() => unwrap(api.POST(PATH, { body: { language } })));
+  const create = useChange(() => unwrap(api.POST(PATH, { body: { language: apiLanguage } })));
   const revoke = useChange(() => unwrap(api.DELETE(PATH)), create.reset);
   const url = create.data?.url && new URL(create.data.url, location.origin).href;
   const error = create.error ?? revoke.error;

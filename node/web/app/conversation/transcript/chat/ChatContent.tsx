@@ -1,7 +1,7 @@
 import { Ban, CircleAlert, Forward } from "lucide-react";
 import { type ReactNode, use } from "react";
 import { useNames } from "@/data";
-import { isMessageKey, t } from "@/i18n";
+import { isMessageKey, serverText, t } from "@/i18n";
 import { formatTime, Spinner } from "@/ui";
 import { Attachment } from "../Attachment";
 import { authorName } from "../events";
@@ -54,7 +54,11 @@ function MediaFile({ media: { kind, name, stored, failure } }: { media: Media })
       {hasFailed ? <CircleAlert /> : <Spinner isDecorative />}
       <span>
         {name ?? t(`chat.media.${kind}`)}
-        <small>{hasFailed ? t("conversation.chat.media.failed", { reason: failure }) : t("chat.media.pending")}</small>
+        <small>
+          {hasFailed
+            ? t("conversation.chat.media.failed", { reason: serverText(failure ?? "") })
+            : t("chat.media.pending")}
+        </small>
       </span>
     </div>
   );

@@ -2,7 +2,7 @@ import INDEX from "virtual:settings-index";
 import MiniSearch, { type SearchOptions } from "minisearch";
 import { fieldHint, fieldLabel } from "@/forms/schema/labels";
 import { type Components, isConstant, resolve } from "@/forms/schema/model";
-import { isMessageKey, LAZY_CATALOGS, loadCatalog, t } from "@/i18n";
+import { isLazyArea, isMessageKey, loadCatalog, t } from "@/i18n";
 import type { Access } from "../pages";
 import { type Place, placesFor } from "./places";
 import { indexTerms, isUnspaced, queryTerms } from "./terms";
@@ -60,8 +60,7 @@ export async function createFinder(access: Access, loadExtras?: (places: Place[]
   const used = new Set(
     pages.flatMap(({ fields, text }) => [...fields.flat(), ...text]).map((key) => key.split(".")[0]),
   );
-  const catalogs = Object.keys(LAZY_CATALOGS) as (keyof typeof LAZY_CATALOGS)[];
-  await Promise.all(catalogs.filter((area) => used.has(area)).map(loadCatalog));
+  await Promise.all([...used].filter(isLazyArea).map(loadCatalog));
 
   const documents = pages.flatMap(
     ({ place, fields, text, forms }): (Hit & Partial<Record<keyof typeof BOOST, string>>)[] => {

@@ -16,7 +16,7 @@ import {
   usePageLocation,
   useResourceList,
 } from "@/forms";
-import { language, t } from "@/i18n";
+import { apiLanguage, language, t } from "@/i18n";
 import { Banner, Button, Dialog, TextField } from "@/ui";
 import { flowTemplate } from "../../templates";
 import { keepLanguages } from "../flow/edits";
@@ -59,7 +59,7 @@ function CreateDialog({ entries }: { entries: BotEntry[] }) {
       };
       const flow = original
         ? draftOf(original).flow
-        : keepLanguages(translateNames(toGraph({ ...sample, voice: true })), [language]);
+        : keepLanguages(translateNames(toGraph({ ...sample, voice: true })), [apiLanguage ?? "en"]);
       await saveDraft(
         name,
         { bot: { flow: name }, flow, routes: lines.map((line) => ({ line })), revision: revisionOf({}) },

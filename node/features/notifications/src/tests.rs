@@ -326,6 +326,18 @@ async fn what_was_read_in_the_conversation_is_not_sent() {
 }
 
 #[tokio::test]
+async fn the_question_of_an_offer_that_was_accepted_at_once_is_not_a_reply() {
+    let fixture = Fixture::new().await;
+    let id = fixture.rig.waiting_conversation().await;
+    let path = format!("/v1/conversations/{id}");
+    fixture.write(&path, "Anyone there?").await;
+    fixture.rig.assign(&id).await;
+    assert_eq!(fixture.unread(&agent("aiko")).await, json!([]));
+    fixture.write(&path, "Hello").await;
+    assert_eq!(fixture.unread(&agent("aiko")).await, json!(["reply"]));
+}
+
+#[tokio::test]
 async fn a_team_with_nobody_online_gets_one_email_about_waiting_customers() {
     let fixture = Fixture::new().await;
     let first = fixture.rig.waiting_conversation().await;

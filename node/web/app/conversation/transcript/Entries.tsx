@@ -50,6 +50,10 @@ function MergedConversation({ id, title }: { id: string; title: string }) {
 
 const BrokenEntry = () => <p className={styles.event}>{t("conversation.brokenEntry")}</p>;
 
+const Day = ({ at, isPrinted }: { at: number; isPrinted: boolean }) => (
+  <p className={styles.day}>{(isPrinted ? formatDate : formatDay)(at)}</p>
+);
+
 type EntryProps = Row & Omit<ComponentProps<typeof Message>, "row" | "author" | "tone"> & { showsMerged: boolean };
 
 // Rows are rebuilt for each new entry, but their fields keep their identity.
@@ -159,7 +163,9 @@ export function Entries({ conversation, rows: all }: { conversation: Conversatio
     return (
       <Fragment key={entry.seq}>
         {(startsDay || index === 0) && !isMalformed(entry) && (
-          <p className={styles.day}>{(job ? formatDate : formatDay)(entry.at_ms)}</p>
+          <ErrorBoundary resetKey={entry} fallback={false}>
+            <Day at={entry.at_ms} isPrinted={Boolean(job)} />
+          </ErrorBoundary>
         )}
         {fold.rows.length === 1 ? elements.get(fold.lead) : <FoldedEvents fold={fold} elements={elements} />}
       </Fragment>

@@ -30,6 +30,7 @@ test("an offer shows who asks what, and Alt+A opens the chat", async ({ workspac
   const page = await open(mia);
   const ui = agentControls(page);
   await ui.button("Go online").click();
+  await expect(ui.status).toContainText("Available");
   const chat = await workspace.chat("Ann Lee", "My teapot arrived with a cracked lid. Could you send a new one?");
   await expect(ui.offers).toContainText(/Ann Lee.*Support.*\d:\d\d.*cracked lid/);
   await page.reload();

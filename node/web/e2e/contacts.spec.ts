@@ -44,7 +44,9 @@ test("task 24: an agent looks up, edits and creates a contact", async ({ workspa
   await expect(card(page)).toContainText(/Marsh-Ito.*Head buyer.*\+44 20 7946 0958Unverified.*Marsh Cafés.*Gold/);
   await expect(card(page).getByRole("img", { name: "Verified: Authenticated" })).toBeVisible();
   await expect(timeline(page)).toHaveText([/Cracked teapot.*two pieces/]);
-  await expect(button(page, "More actions")).toBeHidden();
+  await button(page, "More actions").click();
+  await expect(page.getByRole("menuitem")).toHaveText(["Print"]);
+  await page.keyboard.press("Escape");
   await checkScreen(page, "contact");
 
   await page.getByRole("link", { name: "Back to contacts" }).click();

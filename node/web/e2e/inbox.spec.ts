@@ -153,11 +153,11 @@ test("bulk assign, tag and snooze can each be undone", async ({ workspace, ken, 
   }
 });
 
-test("a bulk action asks before ending a chat, and reports each result", async ({ workspace, mia, open }) => {
+test("a bulk action asks before ending a chat, and reports each result", async ({ workspace, rio, open }) => {
   await workspace.email({ subject: "Cracked lid", text: "Can you replace it?" });
-  // An agent may not end a chat that is not theirs.
+  // A restricted agent may not end a chat that is not theirs.
   await workspace.chat("Ann Lee", "Hello?");
-  const page = await open(mia, "/inbox/unassigned");
+  const page = await open(rio, "/inbox/unassigned");
   await expect(rows(page)).toHaveCount(2);
   await selectAll(page);
   await bulk(page, "Resolve").click();

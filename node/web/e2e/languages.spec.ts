@@ -30,6 +30,8 @@ test("the widget and the inbox fit Japanese, long names and right-to-left layout
   const inbox = await open(mia);
   const agent = agentControls(inbox);
   await agent.button("オンラインにする").first().click();
+  // Another button moves under the pointer, and would show its tooltip.
+  await inbox.mouse.move(0, 0);
   // The widget takes its language and direction from the host page.
   const site = await serve(({ url = "" }) =>
     shopPage(workspace, { lang: url === "/rtl" ? "ar" : "ja", dir: url.slice(1) }),

@@ -26,6 +26,8 @@ const DATA = new RegExp(
   [...SHOP.matchAll(/"([^"\n]+)"/g)]
     .flatMap(([, value = ""]) => value.split(/\{\{.*?\}\}/))
     .filter((value) => /[a-z]{3}/.test(value))
+    // An ID without a display name is shown with a capital.
+    .flatMap((value) => [value, value.charAt(0).toUpperCase() + value.slice(1)])
     .sort((a, b) => b.length - a.length)
     .map((value) => `(?<![A-Za-z])${value.trim().replace(/[^\w ]/g, "\\$&")}(?![A-Za-z])`)
     .join("|"),

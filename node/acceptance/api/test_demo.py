@@ -54,7 +54,7 @@ def check_reports(shop):
 def check_plans(shop):
     forecasts = {item["name"]: item for item in shop.get("/v1/workforce/forecasts")["items"]}
     series = shop.get(f"/v1/workforce/forecasts/{forecasts['Coming weeks']['id']}")["series"]
-    expected = sum(day["contacts"] for one in series for day in one["days"])
+    expected = sum(day["contacts"]["expected"] for one in series for day in one["days"])
     assert 0.7 < expected / shop.report("overview", shop.last(28))[0]["created"] < 1.3
 
     schedules = shop.get("/v1/workforce/schedules")["items"]

@@ -15,6 +15,8 @@ from security.server import AWAY, SLACK_SECRET, TUS, Session, Tenant, ai_agent, 
 # The owners of markers. A `QUERY` is text about the person that kaiwa has no reason to store.
 PERSON, QUERY, WORKSPACE = "person", "query", "workspace"
 
+# A push service on which nothing listens.
+NO_PUSH = "http://127.0.0.1:9/"
 # Fields that are left out unless a request gives their value, with the reason why they need no marker.
 NOT_FREE_TEXT = {
     r"(.*\.)?(account|line|team|macro|integration|skill|article|mailbox|queue|refer_to|recording)|scorecard\.name"
@@ -64,6 +66,10 @@ value = "{base64url(bytes(range(1, 33)))}"
 name = "push"
 channel = "web_chat"
 push = {{ title = "Shop", key = "vapid", contact = "mailto:web@example.org" }}
+[[channel]]
+name = "staff-push"
+channel = "web_chat"
+push = {{ title = "Shop", key = "vapid", contact = "mailto:web@example.org", allowed_endpoints = ["{NO_PUSH}"] }}
 [[secret]]
 name = "line"
 value = "{LINE_SECRET}"
@@ -390,7 +396,7 @@ class Person(Writer):
         self.on("PUT /push-subscription", self.token, browser | {"device": OMIT, "remove": OMIT})
         self.on("PUT /push-subscription", self.token, {"device": OMIT, "subscription": OMIT})
         # A member's device stays after the erasure.
-        device = {"endpoint": "https://fcm.googleapis.com/fcm/send/marked", "p256dh": key, "auth": "A" * 22}
+        device = {"endpoint": f"{NO_PUSH}marked", "p256dh": key, "auth": "A" * 22}
         self.write("POST /v1/me/push-devices", self.staff, device, owner=WORKSPACE)
         self.server.call("POST", "/v1/me/sign-in", self.sue, AWAY).require()
         tenant.post(chat, "/join", self.sue, {"role": "whisper"}).require()
@@ -550,11 +556,16 @@ class Person(Writer):
         alias = self.new("the ID of a duplicate contact")
         call = {"customer": alias, "note": {"text": "A call"}}
         self.server.call("POST", "/v1/conversations", self.sue, call).require()
-        self.on("POST /customer", self.sue, {"customer": alias})
+        self.on("POST /customer", self.sue, {"customer": alias, "address": OMIT})
         self.merge(alias)
         self.close_all()
         outbound = {"note": OMIT, "customer": self.id, "channel": "email", "to.address": self.email, "callback": OMIT}
-        self.write("POST /v1/conversations", self.ann, outbound)
+        self.enter(self.write("POST /v1/conversations", self.ann, outbound)["receipt"]["conversation"])
+        # Unlike a chat, an email conversation takes an address from its new customer.
+        alias = self.new("the ID of another duplicate contact")
+        self.server.call("POST", "/v1/conversations", self.sue, call | {"customer": alias}).require()
+        self.on("POST /customer", self.sue, {"customer": alias})
+        self.merge(alias)
 
     def join_other_threads(self):
         """The person writes in Mei's conversation, which is sealed later, and in Ken's, which stays open."""

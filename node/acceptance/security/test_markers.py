@@ -220,8 +220,6 @@ def test_an_erasure_leaves_no_marker(marked):
         if crawler.statuses[name] <= {400, 422} and not re.search("/(resources|messaging-accounts)/", name)
     ]
     unseen = [one for one in sorted(stored - set().union(*before.values())) if not reason_for(WRITE_ONLY, one.source)]
-    assert not unread, f"the crawler sends no valid request for {unread}"
-    assert not unseen, f"these could outlast an erasure unnoticed: {unseen}"
 
     hook, first = "/hook/markers", person.tenant.admin("GET", "/feed")["events"][0]["id"]
     erased = server.call("DELETE", f"/v1/contacts/{person.id}", person.staff).require()
@@ -248,6 +246,8 @@ def test_an_erasure_leaves_no_marker(marked):
     within(ERASURE_DEADLINE_S, lambda: not sources(markers.in_folder(server.data), theirs), 2)
     left = sources(after | markers.in_folder(server.data), theirs)
     assert not left, report(left)
+    assert not unread, f"the crawler sends no valid request for {unread}"
+    assert not unseen, f"these could outlast an erasure unnoticed: {unseen}"
     assert not crawler.failures, "\n".join(crawler.failures)
     assert 200 in crawler.statuses["GET /v1/erasures/{number}"]
 

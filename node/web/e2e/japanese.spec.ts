@@ -9,6 +9,7 @@ const ALLOWED = new RegExp(
   `\\b(?:${[
     // Codes, keys, products and a language's own name.
     "[A-Z]{3,}|Ctrl|Alt|Shift|Enter|Esc|Chrome|Linux|Google Gemini|Mistral|OpenRouter|Ollama|English",
+    "Apple Push Notification service",
     // Values that other systems read: a claim, a channel, headers, and the label of a WhatsApp button.
     "groups|voice|authorization|x-line-signature|Options",
     // The names of the test tenant's keys.

@@ -24,7 +24,7 @@ const INTENDED = new Set(
 /** The names and texts of the test tenant, longest first. */
 const DATA = new RegExp(
   [...SHOP.matchAll(/"([^"\n]+)"/g)]
-    .flatMap(([, value = ""]) => value.split(/\{\{.*?\}\}/))
+    .flatMap(([, value = ""]) => value.split(/\{\{.*?\}\}\W*/))
     .filter((value) => /[a-z]{3}/.test(value))
     // An ID without a display name is shown with a capital.
     .flatMap((value) => [value, value.charAt(0).toUpperCase() + value.slice(1)])

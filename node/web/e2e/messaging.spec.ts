@@ -298,7 +298,7 @@ test("a campaign maps its variables to a template", async ({ workspace, ada, ope
   const { button, field, option } = controls(page);
   await field("Name").fill("pickup");
   await button("Send from").click();
-  await option("shop-phone").click();
+  await option("Shop phone").click();
   await button("Replies go to").click();
   await option("Support").click();
   await expect(field("Message")).toHaveCount(0);

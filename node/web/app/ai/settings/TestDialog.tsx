@@ -1,4 +1,5 @@
 import { useState } from "react";
+import { namedChoices } from "@/data";
 import { ChoiceField, createScope, FieldRow, ResourceField, useResourceList } from "@/forms";
 import { t } from "@/i18n";
 import { Button, Dialog, Select, TextField } from "@/ui";
@@ -95,7 +96,7 @@ export function TestDialog({ agent, initial, onSave, onClose }: TestDialogProps)
         <ResourceField kind="article" label={t("ai.expect.article")} {...optional} {...form.field("article")} />
         <ChoiceField
           label={t("ai.expect.tool")}
-          items={(agent.tools ?? []).map((id) => ({ id, label: id }))}
+          items={namedChoices("ai_tool", agent.tools)}
           {...optional}
           {...form.field("tool")}
         />

@@ -29,9 +29,9 @@ function CampaignFields({ form, nameField }: EditorProps<"campaign">) {
         <FieldRow>
           <ChoiceField
             label={t("outbound.campaign.account")}
-            items={accounts.map(({ name, resource }) => ({
+            items={accounts.map(({ name, display_name, resource }) => ({
               id: name,
-              label: resource.email?.address ?? name,
+              label: display_name ?? resource.email?.address ?? displayName("channel", name),
               leading: <ChannelIcon channel={resource.channel} />,
             }))}
             {...form.field("account")}
@@ -133,7 +133,7 @@ export function CampaignsPage() {
           cell: ({ resource }) => <Excerpt>{resource.template?.name ?? resource.text}</Excerpt>,
           isSecondary: true,
         },
-        { label: t("outbound.campaign.account"), cell: ({ resource }) => resource.account },
+        { label: t("outbound.campaign.account"), cell: ({ resource }) => displayName("channel", resource.account) },
         { label: t("outbound.campaign.queue"), cell: ({ resource }) => queueName(resource.queue), isSecondary: true },
       ]}
       aside={({ saved, form }) => saved && <SendCard campaign={saved} isDirty={form.isDirty} />}

@@ -69,7 +69,7 @@ test("an agent keeps a conversation unread, and the customer's receipt stays", a
 
   await test.step("in bulk, and in a saved view", async () => {
     await ui.page.goto(`${workspace.url}/inbox/mine`);
-    await ui.page.getByRole("checkbox", { name: /Select all/ }).check({ force: true });
+    await ui.page.getByRole("checkbox", { name: "Select all", disabled: false }).press("Space");
     const markUnread = ui.page.getByRole("toolbar").getByRole("button", { name: "Mark as unread" });
     await expect(markUnread).toBeVisible();
     await checkScreen(ui.page, "unread-bulk");

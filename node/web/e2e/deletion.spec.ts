@@ -65,9 +65,9 @@ test("a deletion says what it affects, and how much", async ({ workspace, ada, k
 
   await test.step("conversations and contacts are counted", async () => {
     await ask(["4 open conversations have this SLA"]);
-    await goTo("Conversation fields", "order");
+    await goTo("Conversation fields", "Order");
     await ask(["1 conversation has a value in this field"]);
-    await goTo("Contact fields", "plan");
+    await goTo("Contact fields", "Plan");
     await ask(["1 contact has a value in this field"]);
     await goTo("Dispositions", "Refunded");
     await ask(["No conversations have this disposition"]);

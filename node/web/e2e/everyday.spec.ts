@@ -60,10 +60,10 @@ test("a supervisor creates a tag in place, and changes priorities in bulk", asyn
   await ui.option("Create “recall”").click();
   await expect.poll(async () => (await sue.conversation(email.id)).tags).toEqual(["recall"]);
   await ui.keys.press("Escape");
-  await ui.page.getByRole("button", { name: "Dismiss" }).click();
+  await ui.page.getByRole("alertdialog").getByRole("button", { name: "Dismiss" }).click();
 
   const priority = async () => (await sue.conversation(email.id)).priority;
-  await ui.page.getByRole("checkbox", { name: /Select all/ }).check({ force: true });
+  await ui.page.getByRole("checkbox", { name: "Select all", disabled: false }).press("Space");
   await ui.page.getByRole("toolbar", { name: "Bulk actions" }).getByRole("button", { name: "More" }).click();
   await checkScreen(ui.page, "bulk-more", { sizes: [DESKTOP] });
   await ui.page.getByRole("menuitem", { name: "Urgent" }).click();

@@ -37,7 +37,7 @@ test("a new agent serves the customers of `kaiwa practice` and views the results
   await agent.send("Please wash it by hand.");
   await customerSays("Thank you!");
   await agent.button("End chat").click();
-  await agent.dialog.getByText(/^answered/).click();
+  await agent.dialog.getByText(/^Answered/).click();
   await agent.submit("End chat");
   await agent.button("Finish wrap-up").click();
 

@@ -37,6 +37,9 @@ test("an empty list explains itself, and its templates save as they are", async 
         await save(page);
       }
       expect(await stored()).toHaveLength(count);
+      if (kind !== "conversation_field") return;
+      expect((await stored()).map(({ name }) => name).sort()).toEqual(["order_number", "reason"]);
+      await expect(page.getByRole("table").getByRole("link")).toHaveText(["Contact reason", "Order number"]);
     });
   }
 });

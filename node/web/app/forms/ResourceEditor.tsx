@@ -80,7 +80,7 @@ function Editor<K extends Kind>(props: ResourceEditorProps<K> & { items: Item<K>
   const createdName = useRef("");
   const starter = startersOf(kind).find(({ id }) => id === search.get("template"));
   // A resource that has a title is named after it.
-  const suggestedName = search.get("name") ?? (titleOf ? undefined : starter?.name) ?? "";
+  const suggestedName = search.get("name") ?? (titleOf ? undefined : starter?.title) ?? "";
   const [defaults] = useState(() => {
     const original = items.find(({ name }) => name === search.get("copy"));
     const blank = typeof initial === "function" ? initial(search) : initial;
@@ -94,7 +94,7 @@ function Editor<K extends Kind>(props: ResourceEditorProps<K> & { items: Item<K>
 
   function nameFor(text: string, resource: Resource<K>): string {
     if (saved) return saved.name;
-    if (text) return deriveName(kind, text, taken);
+    if (text) return deriveName(kind, text === starter?.title ? starter.name : text, taken);
     return titleOf ? uniqueName(props.generateName?.() ?? titleOf(resource) ?? kind, taken) : "";
   }
 

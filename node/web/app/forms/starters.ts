@@ -47,7 +47,7 @@ export interface Starter<K extends Kind> {
   icon: LucideIcon;
   title: string;
   hint: string;
-  /** The name of the new resource. */
+  /** The permanent name of the new resource, which is shown as `title`. */
   name: string;
   resource: Partial<Resource<K>>;
 }

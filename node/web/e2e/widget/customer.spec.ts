@@ -122,6 +122,7 @@ test("a callback needs a phone line and a valid number", async ({ chat, page, wo
   await page.reload();
   await offer.click();
   const number = page.getByLabel("Phone number");
+  await expect(number).toBeFocused();
   await page.keyboard.type("asdf\n");
   await expect(number).toHaveAccessibleDescription(/Enter a valid phone number/);
   await checkPage(page, "widget-callback");

@@ -2,7 +2,7 @@ import type { WebSocketRoute } from "@playwright/test";
 import { expect, test } from "../support";
 import { CustomerChat, shopPage } from "../support/chat";
 
-test("the transcript follows new entries until the user scrolls up", async ({ workspace, page, serve }) => {
+test("the transcript follows new entries until the user scrolls up", async ({ workspace, mia, page, serve }) => {
   // Entries are injected into the socket, because rate limits would make hundreds of real ones slow.
   let socket: WebSocketRoute;
   let last = { seq: 0 };
@@ -23,7 +23,9 @@ test("the transcript follows new entries until the user scrolls up", async ({ wo
   const chat = await CustomerChat.visit(page, await serve(() => shopPage(workspace)));
   await chat.launcher.click();
   await chat.start("Hello");
-  await chat.shows("Hello", "#entries");
+  // While nobody is available, a card that asks for an address follows the last entry.
+  await mia.accept();
+  await chat.shows("Mia Berg joined", "#entries");
 
   const entry = (seq: number) => chat.transcript.getByText(`#${seq}`, { exact: true });
   const fillTo = async (seq: number) => {

@@ -155,7 +155,7 @@ test("an agent's photo and display name reach the chat and its emailed transcrip
   await chat.launcher.click();
   await chat.start("Wo ist mein Tee?");
   await chat.menu("Verlauf per E-Mail senden");
-  const address = chat.page.getByLabel("E-Mail-Adresse");
+  const address = chat.page.locator("#email-form").getByLabel("E-Mail-Adresse");
   await address.fill("jonas@example.org");
   await address.press("Enter");
   await chat.shows("noch nicht per E-Mail senden");

@@ -186,6 +186,8 @@ test("an offer is pushed only while no tab shows it", async ({ workspace, mia, o
   const page = await open(mia);
   const ui = agentControls(page);
   await ui.button("Go online").first().click();
+  await expect.poll(() => mia.presence()).toBe("available");
+  await expect.poll(() => mia.get(PREFERENCES)).toMatchObject({ language: "en" });
 
   const marked = page.waitForResponse((response) => /"read"/.test(response.request().postData() ?? ""));
   await workspace.chat("Ann Lee", "Do you ship to Norway?");

@@ -152,7 +152,7 @@ test("one draft spans skills, queues and the workspace, and survives concurrent 
   await button("Review changes").click();
   await expect(group("Escalations 1")).toContainText("Choose an option.");
   await choose(group("Escalations 1"), "Queue", "Support");
-  await choose(group("Skill relaxation 1"), "Skill", "refunds");
+  await choose(group("Skill relaxation 1"), "Skill", "Refunds");
   await checkScreen(page, "queue-overflow");
 
   const control = `que_${"7".repeat(32)}`;

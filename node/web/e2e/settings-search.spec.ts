@@ -71,7 +71,7 @@ test("the search leads to the field", async ({ workspace, ada, open }) => {
       await workspace.admin.put(`/resources/widget/${name}`, { origins: ["https://shop.example"] });
     await find(page, "widget logo");
     await expect(page.getByText("Choose the item whose “Logo”")).toBeVisible();
-    await link("south").click();
+    await link("South").click();
     await expect(page.getByText("Logo", { exact: true })).toBeInViewport();
   });
 });

@@ -23,6 +23,7 @@ function screen(page: Page) {
       await ui.dialog.getByRole("button", { name: label }).click();
       await page.keyboard.type(name);
       await ui.option(name).click();
+      await expect(ui.dialog).toHaveCount(1);
     },
   };
 }
@@ -269,6 +270,7 @@ test.describe("required fields", () => {
 
     await workspace.load('[[queue]]\nname = "Support"\nrequires_disposition = true');
     await ui.select("Second");
+    await expect(ui.pane).toContainText("Second");
     await ui.button("Macros").click();
     await ui.option("Finish").click();
     await choose("Tea");

@@ -1,4 +1,5 @@
 import { checkScreen, expect, test } from "./support";
+import { agentInbox } from "./support/inbox";
 
 const SECRET = "the secret of the voice line";
 const TRANSCRIPT = "Hello, my order arrived broken. Please call me back tomorrow morning.";
@@ -54,5 +55,6 @@ test("a voicemail plays in the inbox and shows its transcript", async ({ workspa
   await expect.poll(() => player.evaluate((audio: HTMLAudioElement) => audio.currentTime)).toBeGreaterThan(0);
   await checkScreen(page, "voicemail");
   await expect(page.getByRole("button", { name: "Call +81 90 1111 0001" })).toBeVisible();
-  await expect(page.getByRole("link", { name: /^Voicemail/ })).toBeVisible();
+  await agentInbox(page).openView("Voicemail");
+  await expect(page).toHaveURL(/\/inbox\/channel-voicemail/);
 });

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
-use tokio::task::JoinSet;
+use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::timeout;
 
 use super::real_nodes::{Nodes, PLAIN, TIMEOUT, token};
@@ -30,11 +30,11 @@ async fn smtp_session(stream: TcpStream, inbox: mpsc::UnboundedSender<String>) -
     while let Some(command) = lines.next_line().await? {
         if command == "DATA" {
             writer.write_all(b"354 go on\r\n").await?;
-            let mut mail = String::new();
+            let mut email = String::new();
             while let Some(line) = lines.next_line().await?.filter(|line| line != ".") {
-                mail = mail + &line + "\n";
+                email = email + &line + "\n";
             }
-            let _ = inbox.send(mail);
+            let _ = inbox.send(email);
         }
         writer.write_all(b"250 ok\r\n").await?;
     }
@@ -92,9 +92,9 @@ async fn outbound_email_is_sent_or_marked_undelivered() {
     put("channel/help", &account).await;
 
     write_first(&nodes, json!({"text": "It is ready."})).await;
-    let mail = timeout(TIMEOUT, inbox.recv()).await.unwrap().unwrap();
+    let email = timeout(TIMEOUT, inbox.recv()).await.unwrap().unwrap();
     for line in ["To: kai@example.net", "Subject: Your repair", "It is ready."] {
-        assert!(mail.lines().any(|sent| sent == line), "no `{line}` in {mail}");
+        assert!(email.lines().any(|sent| sent == line), "no `{line}` in {email}");
     }
 
     let sticker = json!({"media_type": "application/vnd.kaiwa.rich+json", "text": r#"{"sticker": {"line": "1 2"}}"#});
@@ -149,17 +149,23 @@ async fn lose_leader(nodes: &mut Nodes) {
     nodes.cluster.wait_ready(TIMEOUT).await.unwrap();
 }
 
+/// Starts nodes with a mailbox, and returns them with the mail server and the emails that it receives.
+async fn with_mailbox(count: u64, file: &str) -> (Nodes, JoinHandle<()>, mpsc::UnboundedReceiver<String>) {
+    let nodes = Nodes::with_tenant(count, file).await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let smtp = format!("smtp://{}", listener.local_addr().unwrap());
+    let (sender, inbox) = mpsc::unbounded_channel();
+    let server = tokio::spawn(smtp_server(listener, sender));
+    let account = json!({"channel": "email", "email": {"address": "help@shop.example", "smtp": smtp}});
+    nodes.admin(Method::PUT, "resources/channel/help", Some(account)).await;
+    (nodes, server, inbox)
+}
+
 async fn waiting_emails_are_sent_once(count: u64) {
     // A follow-up and a notification wait for a minute on the screen of a person who is present.
     let wait = 4 * TIMEOUT;
     let file = format!("{PLAIN}\n[[agent]]\nname = \"mia\"\ndisconnect_grace = \"10m\"\n");
-    let mut nodes = Nodes::with_tenant(count, &file).await;
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let smtp = format!("smtp://{}", listener.local_addr().unwrap());
-    let (sender, mut inbox) = mpsc::unbounded_channel();
-    let server = tokio::spawn(smtp_server(listener, sender));
-    let account = json!({"channel": "email", "email": {"address": "help@shop.example", "smtp": smtp}});
-    nodes.admin(Method::PUT, "resources/channel/help", Some(account)).await;
+    let (mut nodes, server, mut inbox) = with_mailbox(count, &file).await;
     let (boss, mia) = (token("k", Role::Supervisor, "boss"), token("k", Role::Agent, "mia"));
     let agents = nodes.admin(Method::GET, "agents", None).await;
     let mut agents = agents["agents"].as_array().unwrap().iter();
@@ -188,10 +194,10 @@ async fn waiting_emails_are_sent_once(count: u64) {
     request(&nodes, Method::POST, &scheduled, &boss, later).await;
 
     lose_leader(&mut nodes).await;
-    let mut mails = Vec::new();
-    while mails.len() < 3 {
-        let mail = timeout(wait, inbox.recv()).await;
-        mails.push(mail.unwrap_or_else(|_| panic!("only {mails:?}")).unwrap());
+    let mut emails = Vec::new();
+    while emails.len() < 3 {
+        let email = timeout(wait, inbox.recv()).await;
+        emails.push(email.unwrap_or_else(|_| panic!("only {emails:?}")).unwrap());
     }
     let deadline = Instant::now() + TIMEOUT;
     while nodes.call(Method::GET, "me/notifications", &mia, None).await.1["notifications"][0]["email"] != "sent" {
@@ -207,15 +213,15 @@ async fn waiting_emails_are_sent_once(count: u64) {
         if text != "For Ann" {
             write_first(&nodes, json!({"text": text})).await;
         }
-        while !mails.iter().any(|mail| mail.contains(text)) {
-            mails.push(timeout(wait, inbox.recv()).await.expect(text).unwrap());
+        while !emails.iter().any(|email| email.contains(text)) {
+            emails.push(timeout(wait, inbox.recv()).await.expect(text).unwrap());
         }
     }
     let counts = ["Ann", "Bo", "Cy", "Mia", "Kai"].map(|name| {
         let text = format!("For {name}");
-        mails.iter().filter(|mail| mail.contains(&text)).count()
+        emails.iter().filter(|email| email.contains(&text)).count()
     });
-    assert_eq!(counts, [1, 1, 0, 1, 1], "{mails:?}");
+    assert_eq!(counts, [1, 1, 0, 1, 1], "{emails:?}");
     server.abort();
 }
 
@@ -227,4 +233,46 @@ async fn waiting_emails_are_sent_once_after_a_restart() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn waiting_emails_are_sent_once_after_a_change_of_leader() {
     Box::pin(waiting_emails_are_sent_once(3)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_unread_reply_is_emailed_once_after_its_chat_has_left_memory() {
+    // The chat is evicted before the email is due, as it is after a long outage.
+    let file = format!("{PLAIN}\n[routing]\nevict_after = \"1s\"\n");
+    let (nodes, server, mut inbox) = with_mailbox(1, &file).await;
+    let boss = token("k", Role::Supervisor, "boss");
+    for name in ["bo", "cy"] {
+        let attributes = json!({"chat_widget": "site", "email": format!("{name}@example.net")});
+        let chat = answered_chat(&nodes, name, attributes, &format!("For {name}")).await;
+        request(&nodes, Method::PATCH, &chat, &boss, json!({"status": "resolved"})).await;
+        let email = timeout(2 * TIMEOUT, inbox.recv()).await.expect(name).unwrap();
+        assert!(email.contains(&format!("For {name}")), "{email}");
+    }
+    server.abort();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follow_up_is_retried_if_the_contact_cannot_be_read() {
+    let (nodes, server, mut inbox) = with_mailbox(1, PLAIN).await;
+    let boss = token("k", Role::Supervisor, "boss");
+    // The first read finds the email due, and the second belongs to the attempt to send it.
+    let (failpoint, actions) = (
+        "/v1/admin/failpoints/channels::contact",
+        json!({"actions": "1*off->1*return"}),
+    );
+    nodes
+        .cluster
+        .admin(1, Method::PUT, failpoint, Some(&actions))
+        .await
+        .unwrap();
+    let chat = answered_chat(&nodes, "bo", json!({"chat_widget": "site"}), "For Bo").await;
+    let address = json!({"add_addresses": [{"channel": "email", "address": "bo@example.net"}]});
+    request(&nodes, Method::PATCH, "contacts/bo", &boss, address).await;
+    request(&nodes, Method::PATCH, &chat, &boss, json!({"status": "resolved"})).await;
+    let email = timeout(2 * TIMEOUT, inbox.recv()).await.unwrap().unwrap();
+    assert!(
+        email.contains("To: bo@example.net") && email.contains("For Bo"),
+        "{email}"
+    );
+    server.abort();
 }

@@ -87,7 +87,7 @@ struct AccountDestination {
 
 impl Destination for AccountDestination {
     fn wants(&self, event: &OutboundEvent) -> bool {
-        !self.sender.outbound_messages(event).is_empty()
+        self.sender.wants(event)
     }
 
     fn holds(&self, event: &OutboundEvent) -> bool {

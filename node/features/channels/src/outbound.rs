@@ -38,6 +38,7 @@ use webhooks::pages::FeedCache;
 use webhooks::{DeliveryOutcome, OutboundEvent};
 
 use self::devices::DeviceAttempts;
+use self::follow_up::Undecided;
 pub(crate) use self::follow_up::{contact_address, continuity_account, reply_address, uses_contact_address};
 use self::limits::SendingGuard;
 use self::parts::PartSender;
@@ -168,16 +169,21 @@ impl ChannelSender {
         self.active.is_ok() && self.capabilities.idempotent
     }
 
+    /// Returns whether this account may have to send something for a feed event.
+    pub fn wants(&self, event: &OutboundEvent) -> bool {
+        !matches!(self.outbound_messages(event), Ok(messages) if messages.is_empty())
+    }
+
     /// Returns the messages that this account must send for a feed event, one per recipient. The customer's message
     /// comes first.
-    pub fn outbound_messages(&self, event: &OutboundEvent) -> Vec<OutboundMessage> {
+    fn outbound_messages(&self, event: &OutboundEvent) -> Result<Vec<OutboundMessage>, Undecided> {
         // A note is sent only if it is in the outbox, as the text of an email in a side conversation.
         let is_note = self.is_mailbox && event.kind == "conversation.note";
         if !is_note && !matches!(event.kind.as_str(), "conversation.message" | "conversation.file") {
-            return Vec::new();
+            return Ok(Vec::new());
         }
         let Ok(EventPayload { data: entry }) = serde_json::from_slice(&event.body) else {
-            return Vec::new();
+            return Ok(Vec::new());
         };
         let (author, mut content, file) = match entry.content {
             EntryContent::Message { author, body } => {
@@ -205,21 +211,26 @@ impl ChannelSender {
                 };
                 (author, content, Some(file))
             }
-            _ => return Vec::new(),
+            _ => return Ok(Vec::new()),
         };
         // What third parties write is for staff only.
         if matches!(author, Party::ThirdParty { .. }) {
-            return Vec::new();
+            return Ok(Vec::new());
         }
         let salt = self.state.backend.entry_salt(event.at_ms);
         let may_follow_up = self.capabilities.email_continuity && !matches!(author, Party::Customer | Party::System);
-        let stored = may_follow_up.then(|| self.stored_address(entry.conversation)).flatten();
+        let stored = match may_follow_up {
+            true => self.stored_address(entry.conversation),
+            false => Ok(None),
+        };
         let state = self.leader.state.read();
         let Some(tenant) = state.tenant(self.tenant) else {
-            return Vec::new();
+            return Ok(Vec::new());
         };
         let Some(view) = tenant.conversation(entry.conversation) else {
-            return Vec::new();
+            let missing_at_ms = state.at_ms();
+            drop(state);
+            return self.check_evicted(event, missing_at_ms).map(|()| Vec::new());
         };
         // Do not forward automatic replies, which could trigger more of them in a loop.
         let is_forwardable = !is_note && !tenant.is_automatic_reply(entry.conversation, entry.seq);
@@ -237,7 +248,7 @@ impl ChannelSender {
             DeliveryState::Untracked if is_for_customer => match tenant.reach(entry.conversation) {
                 Some(reach) => Some(reach.clone()),
                 None if is_automatic => None,
-                None => self.follow_up_address(tenant, &view, entry.seq, event, stored),
+                None => self.follow_up_address(tenant, &view, entry.seq, event, stored)?,
             },
             DeliveryState::Untracked | DeliveryState::Settled => None,
         };
@@ -257,7 +268,8 @@ impl ChannelSender {
             content.text = format!("{speaker}: {}", content.plain_text());
             content.is_markdown = false;
         }
-        all.filter(|(_, reach)| *reach.account == *self.name)
+        Ok(all
+            .filter(|(_, reach)| *reach.account == *self.name)
             .map(|(external, to)| OutboundMessage {
                 conversation: entry.conversation,
                 seq: entry.seq,
@@ -274,7 +286,7 @@ impl ChannelSender {
                 last_inbound: None,
                 email: None,
             })
-            .collect()
+            .collect())
     }
 
     fn content_of(&self, body: &Text, author: &Party) -> Message {
@@ -315,7 +327,10 @@ impl ChannelSender {
     /// replicated log.
     pub async fn send(&self, event: Arc<OutboundEvent>) -> DeliveryOutcome {
         let number = event.number;
-        let all = self.outbound_messages(&event);
+        let all = match self.load_messages(&event).await {
+            Ok(all) => all,
+            Err(why) => return DeliveryOutcome::Rejected(why),
+        };
         let mut held = None;
         for going in &all {
             let this = (number, going.to.clone());
@@ -563,7 +578,11 @@ impl ChannelSender {
     /// Marks an event's messages as failed when a crash interrupted sending and it is unknown whether they were sent.
     /// The customer's copy is left unchanged if the provider is known to have accepted it.
     pub async fn record_unknown_outcome(&self, event: &OutboundEvent) {
-        for going in self.outbound_messages(event) {
+        let all = self.load_messages(event).await.unwrap_or_else(|why| {
+            tracing::error!(tenant = %self.tenant, conversation = event.subject, why, "failed to mark an interrupted message");
+            Vec::new()
+        });
+        for going in all {
             if going.external.is_some() || !self.is_taken(&going) {
                 let why = format!("{UNCONFIRMED}sending was interrupted by a node failure");
                 self.settle(&going, DeliveryStatus::Failed(why)).await;

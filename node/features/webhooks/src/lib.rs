@@ -148,8 +148,8 @@ pub trait Destination: Send + Sync {
         false
     }
 
-    /// Returns whether `event`, which an earlier leader has read, may have been held and has not been sent since. It is
-    /// asked for every event from the oldest one that was held.
+    /// Returns whether `event` may have been held and has not been sent since. A new leader asks it for every event from
+    /// the oldest one that was held. It is also asked after [`Self::holds`], because a replay reads sent events again.
     ///
     /// # Errors
     /// Returns an error if that cannot be decided now. Delivery then starts again from its checkpoint.
@@ -419,7 +419,7 @@ impl DeliveryLoop<'_> {
             deliveries.changed |= self.checkpointed_at.elapsed() >= IDLE_CHECKPOINT_INTERVAL;
             for event in events {
                 let is_held = destination.holds(&event);
-                if is_held {
+                if is_held && destination.still_holds(&event).await? {
                     held.insert(Arc::clone(&event));
                 }
                 let wanted = !is_held && destination.wants(&event);

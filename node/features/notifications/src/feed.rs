@@ -139,6 +139,12 @@ impl<'a> Follower<'a> {
         };
         self.intake.begin().await?;
         (self.now_ms, self.causes) = (now_ms, Causes::of(&page.items, &mut self.offered));
+        // These come first, because the conversations are read as they are now.
+        for record in &page.items {
+            if let FeedItem::Presence { agent, presence } = &record.item {
+                self.intake.roster.set_presence(*agent, presence);
+            }
+        }
         for record in &page.items {
             if let FeedItem::Updated { conversation, changes } = &record.item
                 && changes.iter().any(may_start_ringing)

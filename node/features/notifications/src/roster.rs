@@ -26,17 +26,21 @@ pub(crate) enum Group {
     Holders(Permission, Option<QueueId>),
 }
 
+fn memberships(record: &AgentRecord) -> Vec<(QueueId, AgentId)> {
+    let queues = record.settings.queues.keys();
+    queues.map(|queue| (*queue, record.agent)).collect()
+}
+
 /// The tenant's members and their preferences. Each part is read when it is first needed, and again only after a change.
 pub(crate) struct Roster<'a> {
     state: &'a AppState,
     tenant: TenantId,
     settings: Option<SettingsVersion>,
+    /// The people in order of ID. Their `presence` is not kept current.
     everyone: Option<Vec<AgentRecord>>,
     groups: BTreeMap<Group, Vec<AgentId>>,
-    /// For each queue, a member who was available when last seen. While that holds, no other member has to be read.
-    attendants: BTreeMap<QueueId, AgentId>,
-    /// Whether `attendants` is known to be complete in this step.
-    has_all_attendants: bool,
+    /// The available members of each queue, among `everyone`.
+    available: BTreeSet<(QueueId, AgentId)>,
     people_revision: u64,
     /// The version and the value of each record in [`PEOPLE`].
     people: BTreeMap<AgentId, (u64, Person)>,
@@ -51,8 +55,7 @@ impl<'a> Roster<'a> {
             settings: None,
             everyone: None,
             groups: BTreeMap::new(),
-            attendants: BTreeMap::new(),
-            has_all_attendants: false,
+            available: BTreeSet::new(),
             people_revision: 0,
             people: BTreeMap::new(),
             waiting_subscribers: BTreeSet::new(),
@@ -63,9 +66,8 @@ impl<'a> Roster<'a> {
     pub(crate) async fn refresh(&mut self) -> Result<(), Problem> {
         let settings = Some(settings_version(&*self.state.backend, self.tenant).await?);
         if std::mem::replace(&mut self.settings, settings) != settings {
-            (self.everyone, self.groups, self.attendants) = Default::default();
+            (self.everyone, self.groups, self.available) = Default::default();
         }
-        self.has_all_attendants = false;
 
         let store = self.state.records(self.tenant);
         let revision = store.revision(PEOPLE).await?;
@@ -103,31 +105,32 @@ impl<'a> Roster<'a> {
         self.waiting_subscribers.iter().copied().filter(is_member).collect()
     }
 
-    /// Returns whether a person in `queue` is available.
-    pub(crate) async fn is_attended(&mut self, queue: QueueId) -> Result<bool, Problem> {
-        if !self.has_all_attendants {
-            if let Some(agent) = self.attendants.get(&queue).copied() {
-                let record = self.state.query(self.tenant, query::Agent(agent)).await?;
-                if record.is_some_and(|record| record.presence == Presence::Available) {
-                    return Ok(true);
-                }
-            }
-            self.attendants.clear();
-            for record in self.read(true).await? {
-                let queues = record.settings.queues.keys();
-                self.attendants.extend(queues.map(|queue| (*queue, record.agent)));
-            }
-            self.has_all_attendants = true;
+    /// Applies a change of presence from the feed. One that the roster has already read does no harm, because the later
+    /// ones follow.
+    pub(crate) fn set_presence(&mut self, agent: AgentId, presence: &Presence) {
+        let everyone = self.everyone.as_deref().unwrap_or_default();
+        let Ok(position) = everyone.binary_search_by_key(&agent, |record| record.agent) else {
+            return;
+        };
+        for membership in memberships(&everyone[position]) {
+            match presence {
+                Presence::Available => self.available.insert(membership),
+                _ => self.available.remove(&membership),
+            };
         }
-        Ok(self.attendants.contains_key(&queue))
+    }
+
+    /// Returns whether a person in `queue` is available. The caller must pass every change to [`Self::set_presence`].
+    pub(crate) async fn is_attended(&mut self, queue: QueueId) -> Result<bool, Problem> {
+        self.read_everyone().await?;
+        let members = (queue, AgentId(0))..=(queue, AgentId(u128::MAX));
+        Ok(self.available.range(members).next().is_some())
     }
 
     /// Returns the members of `group`.
     pub(crate) async fn members(&mut self, group: Group) -> Result<&[AgentId], Problem> {
         if !self.groups.contains_key(&group) {
-            if self.everyone.is_none() {
-                self.everyone = Some(self.read(false).await?);
-            }
+            self.read_everyone().await?;
             let mut members = Vec::new();
             for record in self.everyone.as_deref().unwrap_or_default() {
                 if self.belongs(record, &group).await? {
@@ -153,13 +156,16 @@ impl<'a> Roster<'a> {
         })
     }
 
-    /// Reads all the people, or only the available ones. Bots and disabled members are left out.
-    async fn read(&self, available: bool) -> Result<Vec<AgentRecord>, Problem> {
+    /// Reads all the people, unless they are known. Bots and disabled members are left out.
+    async fn read_everyone(&mut self) -> Result<(), Problem> {
+        if self.everyone.is_some() {
+            return Ok(());
+        }
         let mut all: Vec<AgentRecord> = Vec::new();
         loop {
             let next = query::SearchAgents {
                 name: String::new(),
-                available,
+                available: false,
                 after: all.last().map(|record| record.agent),
                 limit: PAGE_MAX,
             };
@@ -171,6 +177,9 @@ impl<'a> Roster<'a> {
         }
         let metadata = self.state.backend.metadata();
         all.retain(|record| !record.settings.is_bot() && !metadata.is_disabled(self.tenant, record.agent));
-        Ok(all)
+        let available = all.iter().filter(|record| record.presence == Presence::Available);
+        self.available = available.flat_map(memberships).collect();
+        self.everyone = Some(all);
+        Ok(())
     }
 }

@@ -11,7 +11,7 @@ use engine::notifications::{FOLLOWED, Notice, NotificationKind, Recipients, send
 use engine::service::records::KeyRange;
 use engine::watch::Watch;
 use protocol::access::Permission;
-use routing::command::Command;
+use routing::command::{Command, PresenceChange};
 use routing::ids::{AgentId, Millis};
 use runtime::clock::now_ms;
 use serde_json::{Value, json};
@@ -409,36 +409,56 @@ async fn every_waiting_conversation_is_announced_only_on_request() {
 
 #[tokio::test]
 async fn a_waiting_conversation_costs_the_same_in_a_large_team() {
+    for is_attended in [true, false] {
+        let fixture = Fixture::new().await;
+        let rig = &fixture.rig;
+        let mut template = (*rig.state.backend.agent_settings(OWN_TENANT, AIKO).unwrap()).clone();
+        if is_attended {
+            rig.post("/v1/me/sign-in", &agent("aiko"), json!({})).await.ok();
+        } else {
+            // The newcomers are available, but not in this queue.
+            template.queues.clear();
+        }
+        let (mut follower, mut costs) = (Follower::load(&rig.state, OWN_TENANT).await.unwrap(), Vec::new());
+        for (round, newcomers) in [0, 2 * protocol::limits::PAGE_MAX as u128].into_iter().enumerate() {
+            for number in 0..newcomers {
+                let settings = routing::settings::AgentSettings {
+                    name: format!("agent-{number}"),
+                    ..template.clone()
+                };
+                let (agent, presence) = (AgentId(1_000 + number), PresenceChange::Available);
+                rig.run(OWN_TENANT, Command::PutAgent { agent, settings });
+                rig.run(OWN_TENANT, Command::SignIn { agent, presence });
+            }
+            // The first step after a change of the team reads it.
+            for name in ["first", "second"] {
+                let (visitor, chat) = (customer(&format!("{name}-{round}")), json!({"channel": "web_chat"}));
+                rig.post("/v1/conversations", &visitor, chat).await.ok();
+                let before = rig.node.queries.load(Ordering::Relaxed);
+                while follower.step(now_ms()).await.unwrap() {}
+                costs.push(rig.node.queries.load(Ordering::Relaxed) - before);
+            }
+        }
+        assert_eq!(costs[1], costs[3], "{is_attended}: {costs:?}");
+        let unread = fixture.unread(&agent("aiko")).await;
+        assert_eq!(unread, json!(vec!["unattended"; if is_attended { 0 } else { 4 }]));
+    }
+}
+
+#[tokio::test]
+async fn a_queue_is_unattended_only_while_its_members_are_not_available() {
     let (fixture, aiko) = (Fixture::new().await, agent("aiko"));
     let rig = &fixture.rig;
-    rig.post("/v1/me/sign-in", &aiko, json!({})).await.ok();
-    let template = rig.state.backend.agent_settings(OWN_TENANT, AIKO).unwrap();
-    let (mut follower, mut costs) = (Follower::load(&rig.state, OWN_TENANT).await.unwrap(), Vec::new());
-    for (round, newcomers) in [0, 2 * protocol::limits::PAGE_MAX as u128].into_iter().enumerate() {
-        for number in 0..newcomers {
-            let settings = routing::settings::AgentSettings {
-                name: format!("agent-{number}"),
-                ..(*template).clone()
-            };
-            let agent = AgentId(1_000 + number);
-            rig.run(OWN_TENANT, Command::PutAgent { agent, settings });
-        }
-        // The first step after a change of the team reads it.
-        for name in ["first", "second"] {
-            let (visitor, chat) = (customer(&format!("{name}-{round}")), json!({"channel": "web_chat"}));
-            rig.post("/v1/conversations", &visitor, chat).await.ok();
-            let before = rig.node.queries.load(Ordering::Relaxed);
-            while follower.step(now_ms()).await.unwrap() {}
-            costs.push(rig.node.queries.load(Ordering::Relaxed) - before);
-        }
+    let mut follower = Follower::load(&rig.state, OWN_TENANT).await.unwrap();
+    for (name, change, count) in [("ann", "sign-in", 0), ("ben", "sign-out", 1), ("cy", "sign-in", 1)] {
+        rig.post(&format!("/v1/me/{change}"), &aiko, json!({})).await.ok();
+        let chat = json!({"channel": "web_chat"});
+        rig.post("/v1/conversations", &customer(name), chat).await.ok();
+        while follower.step(now_ms()).await.unwrap() {}
+        // The bell of the fixture would read the feed again, with another roster.
+        let (_, inbox) = Inbox::load(&rig.state.records(OWN_TENANT), AIKO).await.unwrap();
+        assert_eq!(inbox.items.len(), count, "{name}");
     }
-    assert_eq!(costs[1], costs[3], "{costs:?}");
-    assert_eq!(fixture.unread(&aiko).await, json!([]));
-
-    rig.post("/v1/me/sign-out", &aiko, json!({})).await.ok();
-    rig.waiting_conversation().await;
-    while follower.step(now_ms()).await.unwrap() {}
-    assert_eq!(fixture.unread(&supervisor()).await[0], "unattended");
 }
 
 #[tokio::test]

@@ -7,6 +7,7 @@ use engine::service::workspace;
 use identity::accounts::mailer;
 use routing::ids::{AgentId, TenantId};
 use runtime::problem::Problem;
+use xxhash_rust::xxh3::xxh3_128;
 
 use crate::inbox::Item;
 use crate::push::channel_accounts;
@@ -64,11 +65,18 @@ impl Route {
         language: &str,
         due: &[(Item, Wording)],
     ) -> Result<SendResult, Problem> {
-        let email = compose(&state.public_url, self.to.clone(), language, due);
+        // A retry or a new leader sends the same items with the same `Message-ID`. A restore reuses an item's ID, but not
+        // its time.
+        let items = Vec::from_iter(due.iter().map(|(item, _)| (item.id, item.at_ms)));
+        let id = xxh3_128(format!("{tenant}/{}/{items:?}", self.to).as_bytes());
+        let email = compose(&state.public_url, id, self.to.clone(), language, due);
         match (&self.mailbox, mailer(state)) {
             (Some(mailbox), _) => Box::pin(email.send(state, tenant, mailbox)).await,
             (None, Some(mailer)) => Ok(
-                match mailer.send_html(&self.to, email.subject, email.text, email.html).await {
+                match mailer
+                    .send_html(id, &self.to, email.subject, email.text, email.html)
+                    .await
+                {
                     Ok(()) => SendResult::Accepted(None),
                     Err(error) => SendResult::Retry(format!("{error:#}"), 0),
                 },
@@ -78,7 +86,7 @@ impl Route {
     }
 }
 
-fn compose(public_url: &str, to: String, language: &str, due: &[(Item, Wording)]) -> Notification {
+fn compose(public_url: &str, id: u128, to: String, language: &str, due: &[(Item, Wording)]) -> Notification {
     let subject = match due {
         [
             (
@@ -114,6 +122,7 @@ fn compose(public_url: &str, to: String, language: &str, due: &[(Item, Wording)]
     let (footer, change) = (text(language, "email.footer"), text(language, "email.preferences"));
     let preferences = format!("{public_url}{PREFERENCES_PATH}");
     Notification {
+        id: Some(id),
         to: vec![to],
         subject,
         text: format!("{plain}{footer}\n{change}: {preferences}\n"),

@@ -15,7 +15,8 @@
 //!    quiet hours and digest.
 //!
 //! The first two save their progress only after the inboxes, and adding an item twice changes nothing. The third records
-//! a delivery after making it. A failover therefore loses no notification, but can repeat a push or an email.
+//! a delivery after making it. A failover therefore loses no notification, but can repeat a push or an email. The repeat has
+//! the same tag or `Message-ID`.
 //!
 //! # Example
 //!

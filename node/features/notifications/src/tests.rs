@@ -641,6 +641,26 @@ async fn failed_deliveries_are_retried_and_then_shown_to_the_member() {
 }
 
 #[tokio::test]
+async fn an_email_that_a_new_leader_repeats_has_the_same_message_id() {
+    let fixture = Fixture::new().await;
+    let next_id = async |after_ms: Millis| {
+        let (_, emails) = fixture.deliver(BERT, after_ms).await;
+        let id = emails[0].lines().find(|line| line.contains("<notification-"));
+        id.unwrap().to_owned()
+    };
+    let path = fixture.conversation().await;
+    fixture.mention_bert(&path).await;
+    fixture.settle().await;
+    let unsent = fixture.rig.node.save_state();
+    let first = next_id(MINUTE_MS).await;
+    // The leader failed before it recorded the delivery.
+    fixture.rig.node.restore_state(&unsent);
+    assert_eq!(next_id(2 * MINUTE_MS).await, first);
+    fixture.mention_bert(&path).await;
+    assert_ne!(next_id(10 * MINUTE_MS).await, first);
+}
+
+#[tokio::test]
 async fn a_device_gets_nothing_after_its_session_is_revoked() {
     let fixture = Fixture::new().await;
     let session = fixture.rig.session(BERT).await;

@@ -84,6 +84,7 @@ pub(crate) fn compose(name: &str, schedule: &ReportSchedule, summary: &ReportSum
         escape(&footer),
     );
     Ok(Notification {
+        id: None,
         to: schedule.recipients.clone(),
         subject: format!("{name}: {dates}"),
         text: text + &footer,

@@ -17,6 +17,8 @@ use crate::channel::SendResult;
 
 /// An automatic email.
 pub struct Notification {
+    /// The unique part of the `Message-ID`, by which a recipient recognizes a repeat. `None` chooses a random one.
+    pub id: Option<u128>,
     /// The recipients' addresses.
     pub to: Vec<String>,
     /// The subject.
@@ -79,7 +81,7 @@ impl Notification {
         let mut builder = Message::builder()
             .message_id(Some(format!(
                 "<notification-{:032x}@{}>",
-                rand::random::<u128>(),
+                self.id.unwrap_or_else(rand::random),
                 own.email.domain()
             )))
             .from(own)

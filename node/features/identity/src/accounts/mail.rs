@@ -97,25 +97,33 @@ impl Mailer {
     pub(super) async fn send(&self, workspace: &str, email: &Email<'_>) -> anyhow::Result<()> {
         let (subject, body) = email.render(workspace);
         let message = self
-            .builder(email.to, subject)?
+            .builder(rand::random(), email.to, subject)?
             .header(ContentType::TEXT_PLAIN)
             .body(body)?;
         self.submit(message).await
     }
 
-    /// Makes one attempt to send an automatic email with a plain text and an HTML body.
+    /// Makes one attempt to send an automatic email with a plain text and an HTML body. `id` is the unique part of
+    /// its `Message-ID`.
     ///
     /// # Errors
     /// Fails if the address is invalid, or the server is unreachable or refuses the email. The error can name the
     /// server, so it must not be shown to a tenant.
-    pub async fn send_html(&self, to: &str, subject: String, text: String, html: String) -> anyhow::Result<()> {
+    pub async fn send_html(
+        &self,
+        id: u128,
+        to: &str,
+        subject: String,
+        text: String,
+        html: String,
+    ) -> anyhow::Result<()> {
         let body = MultiPart::alternative_plain_html(text, html);
-        let message = self.builder(to, subject)?.multipart(body)?;
+        let message = self.builder(id, to, subject)?.multipart(body)?;
         self.submit(message).await
     }
 
-    fn builder(&self, to: &str, subject: String) -> anyhow::Result<MessageBuilder> {
-        let id = format!("<{:032x}@{}>", rand::random::<u128>(), self.from.email.domain());
+    fn builder(&self, id: u128, to: &str, subject: String) -> anyhow::Result<MessageBuilder> {
+        let id = format!("<{id:032x}@{}>", self.from.email.domain());
         let automatic = HeaderValue::new(
             HeaderName::new_from_ascii_str("Auto-Submitted"),
             "auto-generated".to_owned(),

@@ -83,7 +83,8 @@ pub struct ConversationListParams {
     /// Set to `me` for the conversations in which you were mentioned.
     #[param(pattern = "^me$")]
     pub mentioned: Option<String>,
-    /// Set to `me` for the conversations that you follow, up to the 500 that you followed most recently.
+    /// Set to `me` for the conversations that you follow. It covers all unresolved ones, and resolved ones up to a total
+    /// of 500, starting with those that you followed last.
     #[param(pattern = "^me$")]
     pub following: Option<String>,
     /// Whether to return spam instead of other conversations. Defaults to `false`, except that `number` finds both.

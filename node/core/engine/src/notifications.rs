@@ -38,8 +38,6 @@ use crate::service::records::{Batch, Collection, KeyRange};
 pub const OUTBOX: Collection<Notice> = Collection::new("notifications.outbox");
 /// An index of the conversations that each member follows, by [`followed_key`]. The `notifications` feature writes it.
 pub const FOLLOWED: Collection<()> = Collection::new("notifications.followed");
-/// The most conversations that [`followed_by`] returns. Each is a clause of a search, and OpenSearch allows 1,024.
-const FOLLOWED_MAX: usize = 500;
 
 /// What a member of staff is notified of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -189,7 +187,7 @@ pub fn followed_key(agent: AgentId, conversation: ConversationId) -> String {
     format!("{agent}/{conversation}")
 }
 
-/// Returns the 500 conversations that `agent` has followed most recently. It reads only keys, which are in memory.
+/// Returns the conversations that `agent` follows, most recently followed first. It reads only keys, which are in memory.
 ///
 /// # Errors
 /// Fails if the cluster is unavailable.
@@ -198,5 +196,5 @@ pub async fn followed_by(state: &AppState, tenant: TenantId, agent: AgentId) -> 
     let mut keys = store.keys(FOLLOWED, range).await?;
     keys.sort_unstable_by_key(|(_, version)| Reverse(*version));
     let ids = keys.iter().filter_map(|(key, _)| key.split_once('/')?.1.parse().ok());
-    Ok(ids.take(FOLLOWED_MAX).collect())
+    Ok(ids.collect())
 }

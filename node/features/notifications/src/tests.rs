@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use axum::http::{HeaderMap, StatusCode};
 use engine::metadata::accounts::{Account, AccountCommand};
-use engine::notifications::{FOLLOWED, Notice, NotificationKind, Recipients, send};
-use engine::service::records::KeyRange;
+use engine::notifications::{FOLLOWED, Notice, NotificationKind, Recipients, followed_key, send};
+use engine::service::records::{Batch, KeyRange};
 use engine::watch::Watch;
 use protocol::access::Permission;
 use routing::command::{Command, PresenceChange};
-use routing::ids::{AgentId, Millis};
+use routing::ids::{AgentId, ConversationId, Millis};
 use runtime::clock::now_ms;
 use serde_json::{Value, json};
 use testing::{AIKO, BERT, OWN_TENANT, SUE, TestNode, agent, customer, supervisor};
@@ -558,6 +558,13 @@ async fn the_following_view_has_what_the_member_follows() {
     rig.post("/v1/conversations", &customer("ben"), chat).await.ok();
     let following = format!("/v1/me/following/{id}");
     rig.call("PUT", &following, &sue, json!({})).await.ok();
+    assert_eq!(fixture.followed(&sue).await, [json!(id)]);
+    // Conversations that were followed later, and have left memory, do not hide an open one.
+    for number in 1..=500 {
+        let (key, mut batch) = (followed_key(SUE, ConversationId(number)), Batch::default());
+        batch.put_for_conversation(FOLLOWED, &key, &(), id.parse().unwrap());
+        rig.state.records(OWN_TENANT).commit(batch).await.unwrap();
+    }
     assert_eq!(fixture.followed(&sue).await, [json!(id)]);
     assert!(fixture.followed(&agent("aiko")).await.is_empty());
     rig.call("DELETE", &following, &sue, json!(null)).await.ok();

@@ -5,7 +5,7 @@ use protocol::access::QueueScope;
 use routing::command::{STAFF_ATTRIBUTES, TOKEN_ATTRIBUTES};
 use routing::event::Phase;
 use routing::helpdesk::FIELD_ATTRIBUTES;
-use routing::ids::CustomerId;
+use routing::ids::{ConversationId, CustomerId};
 use routing::limits::PRIORITY_MAX;
 use routing::platform::contacts::COMPANY_ID;
 use runtime::error::EngineError;
@@ -16,6 +16,9 @@ use super::properties::{
     DISPOSITION, MENTIONED, NUMBER, QUARANTINE, SLA_AT_RISK, SPAM, STATUS, TEAM, UNREAD, VISIBLE_TO_QUEUE, is,
 };
 use crate::query::{self, AssigneeFilter, ContactSelection, Replica, SearchContacts, SearchCriteria, SearchScope};
+
+/// The length up to which a list of IDs includes evicted conversations. Each is a clause, and OpenSearch allows 1,024.
+const IDS_MAX: usize = 500;
 
 /// Returns the names under which a custom field or attribute may be stored. A name with a prefix selects one writer.
 fn stored_names(name: &str) -> Vec<String> {
@@ -29,6 +32,16 @@ fn stored_names(name: &str) -> Vec<String> {
 
 fn any<T>(values: impl IntoIterator<Item = T>, filter: impl Fn(T) -> Filter) -> Filter {
     Filter::Or(values.into_iter().map(filter).collect())
+}
+
+/// Returns the filter of [`SearchCriteria::require_one_of`].
+fn one_of(replica: &Replica<'_>, list: &str) -> Result<Filter, EngineError> {
+    let ids: Vec<ConversationId> = list.split(',').filter_map(|id| id.parse().ok()).collect();
+    let (mut kept, evicted): (Vec<ConversationId>, Vec<ConversationId>) =
+        replica.with_tenant(|tenant| ids.into_iter().partition(|id| tenant.last_seq(*id).is_some()))?;
+    let remaining = IDS_MAX.saturating_sub(kept.len());
+    kept.extend(evicted.into_iter().take(remaining));
+    Ok(any(kept, Filter::Id))
 }
 
 pub(super) fn in_queues(queues: &QueueScope) -> Filter {
@@ -110,7 +123,7 @@ pub(super) fn conversations(replica: &Replica<'_>, criteria: &SearchCriteria) ->
     for (name, value) in &criteria.fields {
         all.push(match name.as_str() {
             query::UNREAD_FIELD => is(UNREAD, value),
-            query::IDS_FIELD => any(value.split(',').filter_map(|id| id.parse().ok()), Filter::Id),
+            query::IDS_FIELD => one_of(replica, value)?,
             _ => any(stored_names(name), |name| field(&(name, value.clone()))),
         });
     }

@@ -141,7 +141,10 @@ fn truncate(text: &str, most: usize) -> &str {
 }
 
 /// Returns a tenant's channel accounts with their names, sorted by name.
-async fn accounts(state: &AppState, tenant: TenantId) -> Result<Vec<(String, ChannelAccount)>, Problem> {
+///
+/// # Errors
+/// Fails if the cluster is unavailable.
+pub async fn accounts(state: &AppState, tenant: TenantId) -> Result<Vec<(String, ChannelAccount)>, Problem> {
     let resources = engine::executor::list_resources(&*state.backend, tenant, ChannelAccount::KIND).await?;
     let accounts = resources.into_iter().filter_map(|version| {
         let account = serde_json::from_str(version.body.as_deref()?).ok()?;

@@ -10,7 +10,6 @@ use runtime::problem::Problem;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::inbox::Item;
-use crate::push::channel_accounts;
 use crate::reading::Wording;
 use crate::texts::{summary, text};
 
@@ -40,7 +39,7 @@ impl Route {
             return Ok(None);
         }
         let mut first = None;
-        for (name, account) in channel_accounts(state, tenant).await? {
+        for (name, account) in channels::accounts(state, tenant).await? {
             match account.email {
                 // The email would start a conversation, which would cause another email.
                 Some(email) if email.address.eq_ignore_ascii_case(&to) => return Ok(None),

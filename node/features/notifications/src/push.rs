@@ -5,10 +5,9 @@ use std::time::Duration;
 use channels::channel::SendResult;
 use channels::push::web::{WebPayload, WebPush, generate_key};
 use engine::AppState;
-use engine::executor::list_resources;
 use engine::notifications::NotificationKind;
 use engine::service::records::Collection;
-use policy::resources::{ChannelAccount, Resource, browser_push_services};
+use policy::resources::browser_push_services;
 use routing::ids::{Millis, TenantId};
 use runtime::problem::Problem;
 
@@ -24,19 +23,6 @@ const KEY: &str = "vapid";
 const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 /// The most notifications that are pushed at once. More become one summary, as after quiet hours.
 const SEPARATE_MAX: usize = 3;
-
-/// Returns the tenant's channel accounts, by name.
-pub(crate) async fn channel_accounts(
-    state: &AppState,
-    tenant: TenantId,
-) -> Result<Vec<(String, ChannelAccount)>, Problem> {
-    let all = list_resources(&*state.backend, tenant, ChannelAccount::KIND).await?;
-    let parsed = all.into_iter().filter_map(|stored| {
-        let account = serde_json::from_str::<ChannelAccount>(stored.body.as_deref()?).ok()?;
-        Some((stored.resource.name, account))
-    });
-    Ok(parsed.collect())
-}
 
 /// Returns the tenant's client, and generates its key at the first call.
 ///
@@ -54,7 +40,7 @@ pub(crate) async fn client(state: &AppState, tenant: TenantId) -> Result<WebPush
     // Another node may have just created the tenant's data key.
     state.backend.ensure_data_key(tenant).await?;
     let mut allowed = browser_push_services();
-    for (_, account) in channel_accounts(state, tenant).await? {
+    for (_, account) in channels::accounts(state, tenant).await? {
         allowed.extend(account.push.map(|push| push.allowed_endpoints).unwrap_or_default());
     }
     let contact = match state.public_url.starts_with("https://") {

@@ -61,7 +61,7 @@ pub fn closest<'a>(wanted: &str, available: impl IntoIterator<Item = &'a str>) -
     found
 }
 
-/// Returns what a waiting chat is told at closing time if its queue has no text for that, in English and in Japanese.
+/// Returns the closing-time message for a waiting chat whose queue has no text for that, in English and in Japanese.
 /// It is the queue's after-hours message, or else a built-in text that says what happens next.
 pub fn default_closing_notice(then: ClosingAction, when_closed: &WhenClosed) -> (&str, &str) {
     match (then, when_closed) {

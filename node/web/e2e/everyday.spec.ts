@@ -72,7 +72,7 @@ test("a supervisor creates a tag in place, and changes priorities in bulk", asyn
   await expect.poll(priority).toBe(5);
 });
 
-test("an agent at capacity is told so, and who can change it", async ({ workspace, mia, open }) => {
+test("an agent at capacity sees the limit, and who can change it", async ({ workspace, mia, open }) => {
   await workspace.load(`[[agent]]
     name = "Mia Berg"
     role = "shared_inbox_agent"

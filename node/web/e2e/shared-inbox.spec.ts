@@ -36,7 +36,7 @@ test("an agent takes over a colleague's chat and replies", async ({ workspace, m
   await expect.poll(chat.messages).toContain("Mia here.");
 });
 
-test("a restricted agent is told who can grant access", async ({ workspace, ken, rio, open }) => {
+test("a restricted agent sees who can grant access", async ({ workspace, ken, rio, open }) => {
   const email = await workspace.email(MATCHA);
   await ken.update(email.id, { assignee: await ken.id() });
   const page = await open(rio, "/inbox/all");

@@ -145,7 +145,7 @@ fn plan(
     now_ms: Millis,
 ) -> Option<(Step, Millis)> {
     let ago = |at_ms: Millis| Duration::from_millis(now_ms.saturating_sub(at_ms));
-    // Whoever has an offer is online, so only its being unread tells that they are not looking.
+    // A member with an offer is always online, so only an unread offer shows that they are not looking.
     let is_offer = item.kind == Kind::Offer;
     let (step, wait) = Situation {
         age: ago(item.since_ms),

@@ -366,7 +366,7 @@ impl<'a> Follower<'a> {
             Author::Supervisor(by) => (agent_of(by), None),
         };
         let mut notified = BTreeSet::new();
-        // `view` is newer than the entry. Whoever has taken the conversation since then knows what it is about.
+        // `view` is newer than the entry. An agent who has taken the conversation since then knows what it is about.
         let had_assignee = view.answered_at_ms.is_none_or(|at_ms| at_ms <= entry.at_ms);
         if let Some((reference, assignee)) = reference.zip(view.assignee.filter(|_| had_assignee)) {
             let reply = Item {

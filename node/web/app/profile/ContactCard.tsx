@@ -17,7 +17,7 @@ const MergeDialog = lazy(async () => ({ default: (await import("@/contacts/Merge
 
 /**
  * What the conversation itself says about its customer, in place of a contact that is loading or cannot be read. While
- * `isLoading`, it is as high as a contact with one address, so that the sections below it seldom move.
+ * `isLoading`, it is as high as a contact with one address, so that the sections below it rarely move.
  */
 export function CustomerCard({ conversation, isLoading }: { conversation: Conversation; isLoading: boolean }) {
   const name = customerName(conversation);

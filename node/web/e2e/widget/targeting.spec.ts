@@ -66,11 +66,11 @@ test("only a segment sees the widget, and a customer who leaves it keeps their c
     expect(await (await response).text()).not.toMatch(/gold|plan/i);
     return chat;
   }
-  const [outsider, member] = [await visitAs("bob", "free"), await visitAs("ann", "gold")];
+  const [nonMember, member] = [await visitAs("bob", "free"), await visitAs("ann", "gold")];
   await member.launcher.click();
   await member.start("Where is my tea?");
   await member.shows("Where is my tea?", "#entries");
-  await expect(outsider.launcher).toBeHidden();
+  await expect(nonMember.launcher).toBeHidden();
 
   const elsewhere = await visitAs("ann", "free");
   await elsewhere.launcher.click();

@@ -119,9 +119,9 @@ async fn a_widget_for_a_segment_tells_each_customer_only_the_result() {
         json!([member["in_audience"], member["has_open_chat"]]),
         json!([true, true])
     );
-    let outsider = rig.get(path, &customer("bob")).await.ok();
+    let non_member = rig.get(path, &customer("bob")).await.ok();
     assert_eq!(
-        outsider,
+        non_member,
         json!({"in_audience": false, "has_open_chat": false, "proactive_messages": []})
     );
     let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/segment/locals");

@@ -65,7 +65,7 @@ impl Actions<'_> {
         let mut batch = Batch::default();
         // The handoff, which decides who is responsible, is committed after the turn.
         notice.add_delayed(&mut batch, Duration::from_secs(5));
-        // A failure must not repeat the turn or stop the action. The handoff is notified by itself.
+        // A failure must not repeat the turn or stop the action. The handoff has its own notification.
         if let Err(problem) = self.state.records(self.tenant).commit(batch).await {
             tracing::warn!(tenant = %self.tenant, code = problem.code, "failed to notify the approvers of an action");
         }

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::digest;
-use crate::command::{Author, Body, Command, Due, Principal, TOKEN_ATTRIBUTES, Timer};
+use crate::command::{Author, Body, Command, Due, Principal, TOKEN_ATTRIBUTES, TicketCommand, TicketOrigin, Timer};
+use crate::conversation::channels::SUBJECT;
 use crate::event::Receipt;
 use crate::ids::{ConversationId, Epoch, Millis, Seq};
 use crate::limits;
@@ -155,9 +156,14 @@ fn without_node_fields(mut canonical: Command) -> Command {
                 (run.editor.supervising, run.may_write) = (false, false);
             }
         }
-        Command::Ticket(crate::command::TicketCommand::Open(ticket)) => {
+        Command::Ticket(TicketCommand::Open(ticket)) => {
             (ticket.conversation, ticket.classification) = (ConversationId(0), Classification::default());
             ticket.attributes.retain(|name, _| is_from_caller(name));
+            // The IDs of the email's files follow from the new conversation's, and the source can change meanwhile.
+            if let TicketOrigin::Split { email, .. } = &mut ticket.origin {
+                (*email, ticket.to) = (None, None);
+                ticket.attributes.retain(|name, _| name == SUBJECT);
+            }
         }
         Command::StartOutbound(start) => {
             (start.conversation, start.classification) = (ConversationId(0), Classification::default());

@@ -1,8 +1,9 @@
 //! Tests of the idempotency window.
 
 use super::*;
-use crate::command::{PresenceChange, TransferTarget, Value};
-use crate::ids::{AgentId, CalendarId, Channel, CustomerId, QueueId};
+use crate::command::{NewTicket, PresenceChange, TransferTarget, Value};
+use crate::conversation::email::Email;
+use crate::ids::{AgentId, CalendarId, Channel, CustomerId, FileId, QueueId};
 use crate::settings::{AgentSettings, QueueSettings};
 
 fn receipt(number: u64) -> Receipt {
@@ -306,4 +307,35 @@ fn a_retry_may_find_another_company() {
     let company = crate::conditions::COMPANY;
     assert_eq!(start(company, "a"), start(company, "b"));
     assert_ne!(start("plan", "a"), start("plan", "b"));
+}
+
+#[test]
+fn a_retried_split_may_propose_other_files_and_inherit_other_attributes() {
+    let split = |id: u128, subject: &str, cc: &str| {
+        let attributes = [(SUBJECT, subject), ("cc", cc)];
+        let attributes = attributes.map(|(name, text)| (name.to_owned(), Value::Text(text.to_owned())));
+        let email = Email {
+            content: Some(FileId(id)),
+            ..Email::default()
+        };
+        let ticket = NewTicket {
+            conversation: ConversationId(id),
+            channel: Channel("email".to_owned()),
+            customer: CustomerId("ann".to_owned()),
+            to: None,
+            attributes: attributes.into(),
+            tags: Default::default(),
+            classification: Classification::default(),
+            by: Principal::Agent(MIA),
+            assignee: None,
+            origin: TicketOrigin::Split {
+                source: C,
+                message: Some(body("Also, my invoice is wrong")),
+                email: Some(Box::new(email)),
+            },
+        };
+        CommandFingerprint::of(&Command::Ticket(TicketCommand::Open(Box::new(ticket))))
+    };
+    assert_eq!(split(7, "Invoice", ""), split(8, "Invoice", "boss@example.org"));
+    assert_ne!(split(7, "Invoice", ""), split(7, "Refund", ""));
 }

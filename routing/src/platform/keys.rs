@@ -308,6 +308,25 @@ impl Keys {
         REPLACEMENT_SLOTS.contains(&next).then_some(next)
     }
 
+    /// Like [`Self::next_replacement`], for an author's edit of the entry `seq`. It skips a slot, by which
+    /// [`Self::is_only_edited`] recognizes it. It skips none after a redaction, which a restore must still repeat.
+    pub(crate) fn next_revision(&self, id: ConversationId, seq: Seq) -> Option<Slot> {
+        let skips = self.replacement(id, seq).is_none() || self.is_only_edited(id, seq);
+        let next = self.next_replacement(id)? + Slot::from(skips);
+        REPLACEMENT_SLOTS.contains(&next).then_some(next)
+    }
+
+    /// Returns whether edits have replaced an entry, but no redaction. The slot before a redaction's is in use or erased.
+    fn is_only_edited(&self, id: ConversationId, seq: Seq) -> bool {
+        let before = self.replacement(id, seq).map(|slot| slot.saturating_sub(1));
+        before.is_some_and(|before| {
+            let mut entries = self.redacted.range((id, 0)..=(id, Seq::MAX));
+            REPLACEMENT_SLOTS.contains(&before)
+                && self.above(KeyPath::replacement(id, before)).is_some()
+                && entries.all(|(_, slot)| *slot != before)
+        })
+    }
+
     /// Returns the slot of the key for a block that reflects all of a conversation's redactions so far.
     pub fn block_slot(&self, id: ConversationId) -> Slot {
         let used = self.redacted.range((id, 0)..=(id, Seq::MAX)).map(|(_, slot)| *slot);

@@ -142,6 +142,14 @@ async fn redact(
 ) -> Reply<ReceiptBody> {
     let (tenant, conversation) = (identity.tenant, view.conversation);
     let (entry, slot) = current_version(state, tenant, conversation, seq).await?;
+    // A restore to a time before the edit finds the text in the entry itself, and repeats only that entry's redactions.
+    if let Some(revision) = StoredRevision::from_entry(&entry.kind) {
+        let detail = format!(
+            "redact entry {} instead, which includes its earlier versions",
+            revision.of
+        );
+        return Err(Problem::unprocessable("invalid_value", detail));
+    }
     let mut versions = Vec::new();
     // Only an entry that was replaced can have earlier versions.
     if slot.is_some() {

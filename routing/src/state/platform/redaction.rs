@@ -25,7 +25,7 @@ pub(crate) fn redact(d: &mut Draft<'_>, request: &Redaction) -> Result<Receipt, 
     let id = request.conversation;
     check_request(d, request)?;
     holds::must_not_be_held(d, id)?;
-    let slot = next_slot(d, request)?;
+    let slot = check_slot(d, request, d.stored().keys.next_replacement(id))?;
     let kind = replacement(d, request)?;
     remove_copies(d, id, request)?;
     replace(d, request, kind, slot)?;
@@ -36,7 +36,7 @@ pub(crate) fn redact(d: &mut Draft<'_>, request: &Redaction) -> Result<Receipt, 
 pub(crate) fn revise(d: &mut Draft<'_>, revision: &Revision) -> Result<Receipt, Rejection> {
     let (request, id) = (&revision.replacement, revision.replacement.conversation);
     check_request(d, request)?;
-    let slot = next_slot(d, request)?;
+    let slot = check_slot(d, request, d.stored().keys.next_revision(id, request.seq))?;
     let kind = replacement(d, request)?;
     // The record comes first, so that a client knows that the notice after it is not about a redaction.
     let seq = Some(d.entry(id, feature_entry(&revision.record)?)?);
@@ -67,8 +67,8 @@ fn check_request(d: &Draft<'_>, request: &Redaction) -> Result<(), Rejection> {
     d.conversation(id).map(drop)
 }
 
-/// Checks that the request is based on the entry's current version, and returns the slot for the next one.
-fn next_slot(d: &Draft<'_>, request: &Redaction) -> Result<Slot, Rejection> {
+/// Checks that the request is based on the entry's current version, and that there is a `next` slot.
+fn check_slot(d: &Draft<'_>, request: &Redaction, next: Option<Slot>) -> Result<Slot, Rejection> {
     let (id, seq, keys) = (request.conversation, request.seq, &d.stored().keys);
     if seq == 0 || seq > d.conversation(id)?.last_seq {
         return Err(validate::invalid("seq", "the conversation has no such entry"));
@@ -81,7 +81,7 @@ fn next_slot(d: &Draft<'_>, request: &Redaction) -> Result<Slot, Rejection> {
         });
     }
     let exhausted = || validate::invalid("conversation", "has reached its limit of redactions; erase it instead");
-    keys.next_replacement(id).ok_or_else(exhausted)
+    next.ok_or_else(exhausted)
 }
 
 /// Returns the entry that takes the old one's place, and removes what the state keeps for the old one.

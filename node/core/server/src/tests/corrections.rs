@@ -1,5 +1,6 @@
 //! Tests of marking conversations as unread, and of authors' edits and deletions.
 
+use routing::platform::keys::Erasures;
 use serde_json::{Value, json};
 use testing::{BERT, OWN_TENANT, TestNode, TestResponse, agent, customer, supervisor};
 
@@ -228,6 +229,31 @@ async fn a_hold_keeps_every_version_and_a_redaction_reaches_them() {
         rig.post(&redact, &sue, json!({})).await.ok();
         assert_eq!(versions(&rig, &path, seq).await, ["[redacted]", "[redacted]"]);
     }
+}
+
+#[tokio::test]
+async fn a_restore_repeats_the_redaction_of_an_edited_note_but_not_the_edit() {
+    let (rig, aiko, sue) = (staffed_rig().await, agent("aiko"), supervisor());
+    let (path, _) = assigned(&rig).await;
+    let seq = write(&rig, &path, "notes", &aiko, MARKER).await;
+    let keys = || rig.node.state.read().tenant(OWN_TENANT).unwrap().keys().clone();
+    let restored = keys();
+    let is_repeated = || {
+        let mut erasures = Erasures::default();
+        erasures.add(&restored, &keys());
+        erasures.redacted.keys().any(|(_, of)| *of == seq)
+    };
+    let record = edit(&rig, &path, seq, &aiko, "Sent by email").await.ok()["seq"].take();
+    assert!(!is_repeated());
+    let (of_record, of_note) = (
+        format!("{path}/entries/{record}/redact"),
+        format!("{path}/entries/{seq}/redact"),
+    );
+    let refused = rig.post(&of_record, &sue, json!({})).await;
+    assert_eq!(refused.problem(), (422, "invalid_value"));
+    rig.post(&of_note, &sue, json!({"substrings": [MARKER]})).await.ok();
+    delete(&rig, &path, seq, &aiko).await.ok();
+    assert!(is_repeated());
 }
 
 #[tokio::test]

@@ -19,6 +19,7 @@ use crate::command::{Due, Timer};
 use crate::event::{ConversationChange, ConversationView, Event};
 use crate::ids::{AgentId, ConversationId, Millis, QueueId};
 use crate::platform::contacts::ContactUpdate;
+use crate::platform::records::FOLLOWED_COLLECTION;
 use crate::settings::resources::BLOCKLIST_KIND;
 use crate::view::QueueRates;
 
@@ -126,6 +127,10 @@ impl Tenant {
             let ids = records.heads.keys().filter(|id| id.is_of_conversation());
             for conversation in ids.filter_map(|id| id.key.parse().ok()) {
                 self.record_change(Change::RecordOf(conversation));
+            }
+            let followed = records.heads.keys().filter(|id| id.collection == FOLLOWED_COLLECTION);
+            for agent in followed.filter_map(|id| id.key.split_once('/')?.0.parse().ok()) {
+                self.record_change(Change::ViewsOf(agent));
             }
             self.stored.records.commit(*records);
         }

@@ -26,6 +26,7 @@ use std::time::Duration;
 
 use protocol::access::Permission;
 use routing::ids::{AgentId, ConversationId, Millis, QueueId, TenantId};
+use routing::platform::records::FOLLOWED_COLLECTION;
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
@@ -37,7 +38,7 @@ use crate::service::records::{Batch, Collection, KeyRange};
 /// The notices that have not reached their recipients yet. A key starts with the [`outbox_time`] at which it is due.
 pub const OUTBOX: Collection<Notice> = Collection::new("notifications.outbox");
 /// An index of the conversations that each member follows, by [`followed_key`]. The `notifications` feature writes it.
-pub const FOLLOWED: Collection<()> = Collection::new("notifications.followed");
+pub const FOLLOWED: Collection<()> = Collection::new(FOLLOWED_COLLECTION);
 
 /// What a member of staff is notified of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

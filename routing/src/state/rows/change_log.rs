@@ -24,7 +24,7 @@ pub enum Change {
     FeedbackOn(ConversationId),
     /// A feature stored or deleted its record of a conversation in memory.
     RecordOf(ConversationId),
-    /// An agent saved or deleted a view.
+    /// An agent saved or deleted a view, or began or ceased to follow a conversation.
     ViewsOf(AgentId),
     /// Conversations that are not in memory were imported, redacted or erased.
     History,

@@ -385,6 +385,28 @@ async fn settings_change_with_settings_and_not_with_presence() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn following_a_conversation_updates_the_view_and_its_count() {
+    let (rig, sue) = (crate::tests::rig().await, supervisor());
+    let path = format!("/v1/me/following/{}", rig.waiting_conversation().await);
+    let mut views = Client::open(&rig, &sue, "views", "").await.unwrap();
+    let query = "status=open&following=me";
+    let mut list = Client::open(&rig, &sue, "conversations", query).await.unwrap();
+    views.settle().await;
+    list.settle().await;
+    for (method, count) in [("PUT", 1_usize), ("DELETE", 0)] {
+        rig.call(method, &path, &sue, json!({})).await.ok();
+        views.settle().await;
+        list.settle().await;
+        assert_eq!(views.items["following"], count, "{method}");
+        assert_eq!(
+            list.page()["conversations"].as_array().unwrap().len(),
+            count,
+            "{method}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_visit_is_pushed_to_its_assignee_and_to_a_supervisor() {
     let rig = crate::tests::rig().await;
     let (id, _) = rig.assigned_conversation().await;

@@ -157,6 +157,7 @@ impl Sink for RepeatedErasure {
 ///
 /// Emailed copies of the transcript, survey invitations, and replies that started a new conversation, are erased too.
 /// An invitation that a reply has reopened, or taken outside your teams, is redacted instead, and the receipt names it.
+/// A conversation that was split off is erased too, or loses only the copied message if it has another contact.
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is not a supervisor. Returns `unknown_conversation` if the conversation does not
@@ -206,7 +207,7 @@ fn closed(view: &ConversationView) -> Result<(), Problem> {
 }
 
 /// Erases `sources`, the conversations derived from them, and `customers`. Nothing is erased if any of them is
-/// held, open or outside the caller's teams, except for the survey invitations that [`copies::scope`] spares.
+/// held, open or outside the caller's teams, except for those that [`copies::scope`] spares.
 async fn erase_all(
     state: &AppState,
     identity: &Identity,
@@ -245,6 +246,9 @@ async fn erase_all(
         recipients = elsewhere::recipients_of_copies(state, identity, &conversations, &owners, &mut receipt).await?;
         for (view, reason) in &spared {
             copies::redact_copy(state, identity, view).await?;
+            if *reason == KeptReason::Split {
+                copies::redact_copied_files(state, identity, view).await?;
+            }
             receipt.keep("conversations", *reason, Some(view.conversation.to_string()));
         }
     }

@@ -107,6 +107,8 @@ impl From<Reader> for Party {
 
 /// The `kind` of the entry that records an author's edit or deletion of an earlier entry.
 pub const ENTRY_REVISED: &str = "entry_revised";
+/// The `kind` of the entry that links the two conversations of a split. In the new one, its `direction` is `from`.
+pub const SPLIT: &str = "split";
 
 /// A stored entry in a conversation's transcript, such as a message, a note or a change of assignee.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

@@ -82,7 +82,7 @@ pub(crate) struct ConversationSplit {
 }
 
 impl EntryType for ConversationSplit {
-    const KIND: &'static str = "split";
+    const KIND: &'static str = protocol::conversation::SPLIT;
     const AUDIENCE: Audience = Audience::Staff;
     const VERBATIM_FIELDS: &'static [&'static str] = &["other", "direction", "agent"];
 }
@@ -124,8 +124,9 @@ fn is_inherited(name: &str) -> bool {
 /// original stays in its transcript. A `split` entry in each conversation refers to the other. The customer cannot see
 /// the new conversation and is sent nothing until staff reply in it. An email reply then answers the moved email.
 ///
-/// Redacting either copy redacts both. Erasing this conversation also erases the new one. If the request fails while
-/// it copies the files, repeat it with the same `Idempotency-Key`.
+/// Redacting either copy redacts both. Erasing this conversation also erases the new one, or only redacts the copy if the
+/// two no longer have the same contact. If the request fails while it copies the files, repeat it with the same
+/// `Idempotency-Key`.
 ///
 /// # Errors
 /// Returns `unknown_entry` if the entry is not a message or file from the customer, and `invalid` if the conversation is

@@ -21,6 +21,8 @@ function reasonText(reason: Schemas["KeptReason"], count: number): string | unde
       return t("privacy.eraseContact.kept.relayed", { count });
     case "open":
       return t("privacy.eraseContact.kept.open", { count });
+    case "split":
+      return t("privacy.eraseContact.kept.split", { count });
     case "unindexed":
       return t("privacy.eraseContact.kept.unindexed");
     default:

@@ -1,7 +1,8 @@
 //! Decides what happens to the conversations that derive from an erased or expired one.
 //!
 //! kaiwa makes copies, such as emailed transcripts and survey invitations. Once a copy has been answered, it is also its
-//! recipient's own conversation, so it can lose the copied text instead of being erased.
+//! recipient's own conversation, so it can lose the copied text instead of being erased. So can a split after a change
+//! of customer.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -9,6 +10,7 @@ use engine::service::privacy::{self, EntryRedactor};
 use engine::service::subjects::KeptReason;
 use engine::{AppState, query};
 use protocol::access::Identity;
+use protocol::conversation::SPLIT;
 use routing::command::Author;
 use routing::conversation::channels::SURVEY_OF;
 use routing::event::{ConversationView, EntryKind, PLACEHOLDER, Phase};
@@ -29,12 +31,12 @@ pub(super) struct Scope {
     pub ids: Vec<ConversationId>,
     /// Those of them that can be read.
     pub conversations: Vec<ConversationView>,
-    /// The survey invitations that stay without their text, each with the reason.
+    /// The survey invitations and splits that stay without their copied text, each with the reason.
     pub spared: Vec<(ConversationView, KeptReason)>,
 }
 
 /// Finds `sources` and the conversations that derive from them. A survey invitation that is not one of the `customers`'
-/// own is spared if it would block the erasure.
+/// own is spared if it would block the erasure. A split is spared if its contact is not that of its source.
 ///
 /// Fails with `forbidden` if another conversation is outside the caller's teams.
 pub(super) async fn scope(
@@ -44,12 +46,19 @@ pub(super) async fn scope(
     customers: &[CustomerId],
 ) -> Result<Scope, Problem> {
     let requested: BTreeSet<ConversationId> = sources.iter().copied().collect();
-    let mut pending: VecDeque<ConversationId> = sources.iter().copied().collect();
+    // Each comes with the customer of the nearest readable conversation that it derives from.
+    let mut pending: VecDeque<(ConversationId, Option<CustomerId>)> = sources.iter().map(|id| (*id, None)).collect();
     let (mut scope, mut seen) = (Scope::default(), requested.clone());
-    while let Some(id) = pending.pop_front() {
+    while let Some((id, mut customer)) = pending.pop_front() {
         match state.query(by.tenant, query::Conversation(id)).await {
             Ok(None) => {}
             Ok(Some(view)) => {
+                if let Some(of_source) = customer.replace(view.customer.clone())
+                    && Box::pin(is_split_of_other_contact(state, by, &view, of_source)).await?
+                {
+                    scope.spared.push((view, KeptReason::Split));
+                    continue;
+                }
                 let is_invitation = view.attributes.contains_key(SURVEY_OF);
                 // A campaign chooses the queue of an invitation, which holds nothing of that team's until it is answered.
                 let is_allowed = is_in_scope(by, &view) || (is_invitation && !is_answered(state, by, id).await?);
@@ -74,9 +83,58 @@ pub(super) async fn scope(
             Err(problem) => return Err(problem),
         }
         let derived = state.query(by.tenant, query::DerivedConversations(id)).await?;
-        pending.extend(derived.into_iter().filter(|id| seen.insert(*id)));
+        let unseen = derived.into_iter().filter(|id| seen.insert(*id));
+        pending.extend(unseen.map(|id| (id, customer.clone())));
     }
     Ok(scope)
+}
+
+/// Returns whether a derived conversation began as a split, and has another contact than its source.
+async fn is_split_of_other_contact(
+    state: &AppState,
+    by: &Identity,
+    view: &ConversationView,
+    of_source: CustomerId,
+) -> Result<bool, Problem> {
+    if view.customer == of_source || privacy::is_copy(view) {
+        return Ok(false);
+    }
+    let own = state.query(by.tenant, query::Contact(view.customer.clone())).await?;
+    let other = state.query(by.tenant, query::Contact(of_source)).await?;
+    if own
+        .zip(other)
+        .is_some_and(|(own, other)| own.customer == other.customer)
+    {
+        return Ok(false);
+    }
+    let entries = privacy::entries(state, by.tenant, view.conversation).await?;
+    let link = entries.iter().find_map(|entry| match &entry.kind {
+        EntryKind::Feature(link) if link.kind == SPLIT => serde_json::from_str::<serde_json::Value>(&link.json).ok(),
+        _ => None,
+    });
+    Ok(link.is_some_and(|link| link["direction"] == "from"))
+}
+
+/// Redacts the files that a split has copied. They come before everything that was written in the new conversation.
+pub(super) async fn redact_copied_files(
+    state: &AppState,
+    by: &Identity,
+    view: &ConversationView,
+) -> Result<(), Problem> {
+    let Some(EntryRedactor(redact)) = state.extensions.get::<EntryRedactor>().copied() else {
+        return Ok(());
+    };
+    for entry in privacy::entries(state, by.tenant, view.conversation).await? {
+        match &entry.kind {
+            EntryKind::File { author, .. } if *author == Author::Customer => redact(state, by, view, entry.seq).await?,
+            // A redacted file has become a message.
+            EntryKind::Message { author, body }
+                if *author == Author::Customer && (entry.seq == COPIED_SEQ || body.text == PLACEHOLDER) => {}
+            EntryKind::Message { .. } | EntryKind::File { .. } => break,
+            _ => {}
+        }
+    }
+    Ok(())
 }
 
 /// Returns whether a person has written in a copy.

@@ -324,6 +324,9 @@ pub enum KeptReason {
     /// Conversations from before log version 2 are not all indexed yet, so the erasure may have missed some that name the
     /// contact or derive from theirs.
     Unindexed,
+    /// It was split off an erased conversation, and belongs to another contact. The copied message and files were
+    /// redacted.
+    Split,
 }
 
 impl ErasureReceipt {

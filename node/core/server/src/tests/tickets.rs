@@ -248,6 +248,30 @@ async fn a_split_copies_the_message_and_its_files_and_redaction_and_erasure_reac
 }
 
 #[tokio::test]
+async fn a_split_that_went_to_another_customer_loses_only_its_copies_in_an_erasure() {
+    let (rig, ann, aiko, sue) = (rig().await, customer("ann"), agent("aiko"), supervisor());
+    let (id, _) = rig.assigned_conversation().await;
+    let seq = say(&rig, &id, &ann, "My neighbor Bob has a problem too").await;
+    let upload = format!("{}/files?name=photo.txt", path(&id));
+    assert_eq!(send(&rig, "POST", &upload, &ann, &[], b"a photo").await.status(), 201);
+    let url = format!("{}/entries/{seq}/split", path(&id));
+    let split = rig.post(&url, &aiko, json!({})).await.ok();
+    let copy = split["id"].as_str().unwrap();
+    rig.post("/v1/conversations", &customer("bob"), json!({})).await.ok();
+    let url = format!("{}/customer", path(copy));
+    rig.post(&url, &aiko, json!({"customer": "bob"})).await.ok();
+    say(&rig, copy, &aiko, "Hello, Bob").await;
+
+    rig.post(&format!("{}/close", path(&id)), &ann, json!({})).await.ok();
+    rig.run(OWN_TENANT, Command::SignOut { agent: AIKO });
+    let erased = rig.call("DELETE", "/v1/contacts/ann", &sue, json!({})).await.ok();
+    assert_eq!(erased["conversations"], 1);
+    let mut kept = erased["receipt"]["kept"].as_array().unwrap().iter();
+    assert_eq!(kept.find(|it| it["reason"] == "split").unwrap()["ids"], json!([copy]));
+    assert_eq!(texts(&rig, copy).await, ["[redacted]", "[redacted]", "Hello, Bob"]);
+}
+
+#[tokio::test]
 async fn a_conversation_leaves_its_previous_customer_entirely() {
     let (rig, aiko, sue) = (rig().await, agent("aiko"), supervisor());
     let (id, _) = rig.assigned_conversation().await;

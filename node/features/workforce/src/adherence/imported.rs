@@ -24,6 +24,8 @@ use crate::planner::Planner;
 
 /// The periods of each day in UTC, by date and ordered by their start.
 pub(crate) const STATUSES: Collection<Vec<StatusPeriod>> = Collection::new("workforce.imported_statuses");
+/// The log version from which statuses can be imported. An earlier node would neither read nor expire them.
+const SINCE: u16 = 2;
 const REQUEST_MAX_BYTES: usize = 2 << 20;
 
 /// What an agent did in an imported period.
@@ -80,6 +82,7 @@ pub(super) async fn import_statuses(
     planner: Planner,
     JsonBody(request): JsonBody<StatusImportRequest, REQUEST_MAX_BYTES>,
 ) -> Reply<Empty> {
+    (planner.state.backend.require_version(planner.identity.tenant, SINCE)).await?;
     let StatusImportRequest { from, to, mut periods } = request;
     let days = Period::between(from, to, DAYS_MAX, TimeZone::UTC)?;
     let (range, agents) = (days.millis(), planner.workspace().await?.agents);

@@ -133,6 +133,9 @@ async fn imported_statuses_replace_recorded_ones_until_they_are_replaced_or_expi
     assert_eq!(hours_worked("UTC").await, 7);
     import(&[]).await.ok();
     assert_eq!(hours_worked("UTC").await, 3);
+
+    *fixture.node.node.older_version.lock() = Some(1);
+    assert_eq!(import(&periods).await.problem(), (409, "feature_not_enabled"));
 }
 
 #[tokio::test]

@@ -366,7 +366,8 @@ class Person(Writer):
         chat = self.enter(self.write("POST /v1/conversations", visitor, staff_only)["receipt"]["conversation"])
         self.server.call("POST", "/v1/me/identify", self.token, {"visitor": visitor}).require()
         tenant.assign(chat)
-        self.server.call("PUT", f"/v1/me/following/{chat}", self.staff, {}).require()
+        follower = self.server.call("GET", "/v1/session", self.staff).require()["agent"]
+        self.server.call("PUT", f"/v1/conversations/{chat}/followers/{follower}", self.staff, {}).require()
         for token in (self.token, self.ann):
             self.on("POST /messages", token)
             self.on("PATCH /attributes", token)

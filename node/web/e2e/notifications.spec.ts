@@ -1,5 +1,5 @@
 import type { Schemas } from "@kaiwa/sdk";
-import { Api, CHROMIUM, checkScreen, expect, waitFor } from "./support";
+import { Api, CHROMIUM, checkScreen, DESKTOP, expect, waitFor } from "./support";
 import { agentControls } from "./support/agent";
 import { conversationPane } from "./support/conversation";
 import { test, useTestPushService } from "./support/push";
@@ -147,7 +147,29 @@ test("the bell reports a followed conversation and a request for time off", asyn
   await ui.notifications.getByRole("button", { name: /a conversation you follow/ }).click();
   await expect(ui.bell).toHaveAccessibleName("Notifications");
   await conversationPane(page).act("Unfollow");
-  await expect.poll(() => sue.get(`/v1/me/following/${email.id}`)).toEqual({ following: false, followers: [] });
+  await expect.poll(() => sue.get(`/v1/conversations/${email.id}/followers`)).toEqual({ followers: [] });
+});
+
+test("an agent adds and removes a colleague as a follower", async ({ workspace, mia, ken, rio, open }) => {
+  const email = await workspace.email({ subject: "Wholesale prices", text: "Do you have a price list?" });
+  await mia.update(email.id, { assignee: await mia.id() });
+  const page = await open(mia, email.path);
+  const followers = page.getByRole("region", { name: "Followers" });
+  async function add(name: string) {
+    await followers.getByRole("button", { name: "Add follower" }).click();
+    await page.getByRole("option", { name }).click();
+  }
+  await followers.getByRole("button", { name: "Followers", exact: true }).click();
+  await add("Ken Sato");
+  await expect(followers).toContainText("Ken Sato");
+  await checkScreen(page, "followers", { sizes: [DESKTOP] });
+  await expect
+    .poll(() => ken.get("/v1/me/notifications"))
+    .toMatchObject({ notifications: [{ title: "Mia Berg added you as a follower" }] });
+  await add(rio.name);
+  await expect(page.getByText("This teammate cannot see the conversation")).toBeVisible();
+  await followers.getByRole("button", { name: "Remove Ken Sato" }).click();
+  await expect(followers).toContainText("No followers");
 });
 
 test("a rule notifies the people whom an administrator chose", async ({ workspace, ada, sue, open }) => {

@@ -58,6 +58,8 @@ pub enum NotificationKind {
     Reply,
     /// A conversation that they follow has a new message or note.
     Followed,
+    /// A colleague added them to the followers of a conversation.
+    FollowerAdded,
     /// A message could not be delivered.
     DeliveryFailed,
     /// A scheduled reply was held or has failed.

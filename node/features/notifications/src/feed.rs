@@ -331,7 +331,7 @@ impl<'a> Follower<'a> {
                 if let Some(target) = self.intake.view(view.merged_into).await? {
                     let followers = following::followers(&self.intake.store, id).await?;
                     let add = |all: &mut BTreeSet<AgentId>| all.extend(followers.iter().copied());
-                    following::update(&self.intake.store, target.conversation, &add).await?;
+                    following::update(&self.intake.store, target.conversation, None, &add).await?;
                 }
             }
             _ => {}

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use engine::notifications::{FOLLOWED, followed_key};
+use engine::notifications::{FOLLOWED, Notice, NotificationKind, Recipients, followed_key};
 use engine::service::records::{Batch, Collection, RecordStore, retry_on_conflict};
 use routing::ids::{AgentId, ConversationId};
 use runtime::problem::Problem;
@@ -23,10 +23,12 @@ pub(crate) async fn followers(store: &RecordStore, id: ConversationId) -> Result
         .unwrap_or_default())
 }
 
-/// Changes a conversation's followers, and returns them.
+/// Changes a conversation's followers, and returns them. If a member `by` does so, the colleagues whom they add are
+/// notified.
 pub(crate) async fn update(
     store: &RecordStore,
     id: ConversationId,
+    by: Option<AgentId>,
     change: &(dyn Fn(&mut BTreeSet<AgentId>) + Sync),
 ) -> Result<BTreeSet<AgentId>, Problem> {
     let key = id.to_string();
@@ -48,6 +50,16 @@ pub(crate) async fn update(
                     true => batch.put_for_conversation(FOLLOWED, &key, &(), id),
                     false => batch.delete(FOLLOWED, &key),
                 };
+            }
+            let mut added = Vec::from_iter(after.difference(&before).copied());
+            added.retain(|agent| by.is_some_and(|by| by != *agent));
+            if !added.is_empty() {
+                let notice = Notice {
+                    conversation: Some(id),
+                    by,
+                    ..Notice::new(Recipients::Agents(added), NotificationKind::FollowerAdded)
+                };
+                notice.add_to(&mut batch);
             }
             store.commit(batch).await?;
         }

@@ -50,7 +50,7 @@ pub(crate) enum NotificationEvent {
     Mention,
     /// The customer or a third party writes in your conversation.
     Reply,
-    /// A conversation that you follow has a new message or note.
+    /// A conversation that you follow has a new message or note, or a colleague adds you as a follower.
     Followed,
     /// A conversation waits while nobody in its queue is available.
     Unattended,
@@ -97,7 +97,7 @@ impl NotificationEvent {
             Kind::Assigned | Kind::Offer | Kind::SnoozeEnded | Kind::WorkReassigned => Self::Assigned,
             Kind::Mention => Self::Mention,
             Kind::Reply => Self::Reply,
-            Kind::Followed => Self::Followed,
+            Kind::Followed | Kind::FollowerAdded => Self::Followed,
             Kind::DeliveryFailed | Kind::ScheduledReplyStopped | Kind::AutomationFailed => Self::Failure,
             Kind::SlaWarning => Self::SlaWarning,
             Kind::SlaBreach => Self::SlaBreach,

@@ -51,9 +51,9 @@ pub(crate) fn router() -> OpenApiRouter<AppState> {
         .routes(routes!(create_push_key))
         .routes(routes!(add_device))
         .routes(routes!(remove_device))
-        .routes(routes!(get_following))
-        .routes(routes!(follow))
-        .routes(routes!(unfollow))
+        .routes(routes!(list_followers))
+        .routes(routes!(add_follower))
+        .routes(routes!(remove_follower))
 }
 
 /// A notification of a member.
@@ -622,92 +622,131 @@ async fn remove_device(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Who follows a conversation.
+/// The followers of a conversation.
 #[derive(Serialize, ToSchema)]
-struct ConversationFollowing {
-    /// Whether you do.
-    following: bool,
-    /// All members who do.
+struct ConversationFollowers {
+    /// The members who follow it, and may see it now.
     followers: Vec<AgentId>,
 }
 
-/// Returns who follows a conversation, after making the caller follow it or not if `follows` is given.
-async fn set_following(
+async fn may_follow(state: &AppState, by: &Identity, agent: AgentId, view: &ConversationView) -> Result<bool, Problem> {
+    if by.agent() == Some(agent) {
+        return Ok(true);
+    }
+    let member = Box::pin(Member::load(state, by.tenant, agent)).await?;
+    Ok(member.is_some_and(|member| member.identity.may_see(view)))
+}
+
+/// Leaves out the followers who have lost their access, because they are not notified.
+async fn present_followers(
+    state: &AppState,
+    identity: &Identity,
+    view: &ConversationView,
+    all: BTreeSet<AgentId>,
+) -> Reply<ConversationFollowers> {
+    let mut followers = Vec::new();
+    for agent in all {
+        if may_follow(state, identity, agent, view).await? {
+            followers.push(agent);
+        }
+    }
+    Ok(Json(ConversationFollowers { followers }))
+}
+
+async fn set_follower(
     state: &AppState,
     identity: &Identity,
     conversation: ConversationId,
-    follows: Option<bool>,
-) -> Reply<ConversationFollowing> {
-    let (agent, store) = (own_agent(identity)?, state.records(identity.tenant));
-    state.authorize(identity, Action::Read, conversation).await?;
-    if follows == Some(true) {
+    agent: AgentId,
+    follows: bool,
+) -> Reply<ConversationFollowers> {
+    let by = own_agent(identity)?;
+    // A member who may add a note can already notify a colleague, with a mention.
+    let action = if agent == by { Action::Read } else { Action::PostNote };
+    let view = state.authorize(identity, action, conversation).await?;
+    if follows {
+        if !may_follow(state, identity, agent, &view).await? {
+            let detail = format!("agent {agent} may not see the conversation; mention them in a note to share it");
+            return Err(Problem::unprocessable("follower_without_access", detail));
+        }
         feed::activate(state, identity.tenant).await?;
     }
     let change = |all: &mut BTreeSet<AgentId>| match follows {
-        Some(true) => _ = all.insert(agent),
-        Some(false) => _ = all.remove(&agent),
-        None => {}
+        true => _ = all.insert(agent),
+        false => _ = all.remove(&agent),
     };
-    let followers = following::update(&store, conversation, &change).await?;
-    Ok(Json(ConversationFollowing {
-        following: followers.contains(&agent),
-        followers: followers.into_iter().collect(),
-    }))
+    let store = state.records(identity.tenant);
+    let all = following::update(&store, conversation, Some(by), &change).await?;
+    present_followers(state, identity, &view, all).await
 }
 
-/// Retrieves whether you follow a conversation.
+/// Lists the followers of a conversation.
 ///
 /// # Errors
 /// Returns `unknown_conversation` (404) if you may not see it.
 #[utoipa::path(
-    get, path = "/v1/me/following/{conversation}", tag = "me",
+    get, path = "/v1/conversations/{conversation}/followers", tag = "conversations",
     params(("conversation" = String, Path, description = "The conversation ID (`conv_…`)")),
-    responses((status = 200, body = ConversationFollowing)),
+    responses((status = 200, body = ConversationFollowers)),
     extensions(("x-permission" = json!("staff")), ("x-audit" = json!("none")))
 )]
-async fn get_following(
+async fn list_followers(
     State(state): State<AppState>,
     Caller(identity): Caller,
     PathParams(conversation): PathParams<ConversationId>,
-) -> Reply<ConversationFollowing> {
-    set_following(&state, &identity, conversation, None).await
+) -> Reply<ConversationFollowers> {
+    let view = state.authorize(&identity, Action::Read, conversation).await?;
+    let all = following::followers(&state.records(identity.tenant), conversation).await?;
+    present_followers(&state, &identity, &view, all).await
 }
 
-/// Follows a conversation.
+/// Adds a follower to a conversation.
 ///
-/// You are notified of its messages, notes and SLA alerts for as long as you may see it. Following grants no access.
+/// A follower is notified of its messages, notes and SLA alerts for as long as they may see it. Following grants no
+/// access. You can add yourself to any conversation that you may see, and a colleague if you may add a note. The
+/// colleague is notified.
 ///
 /// # Errors
-/// Returns `unknown_conversation` (404) if you may not see it.
+/// Returns `unknown_conversation` (404) if you may not see it, `forbidden` if you may not add a colleague, and
+/// `follower_without_access` if the agent is not a member who may see it.
 #[utoipa::path(
-    put, path = "/v1/me/following/{conversation}", tag = "me", request_body = EmptyNotificationRequest,
-    params(("conversation" = String, Path, description = "The conversation ID (`conv_…`)")),
-    responses((status = 200, body = ConversationFollowing)),
+    put, path = "/v1/conversations/{conversation}/followers/{agent}", tag = "conversations",
+    request_body = EmptyNotificationRequest,
+    params(
+        ("conversation" = String, Path, description = "The conversation ID (`conv_…`)"),
+        ("agent" = String, Path, description = "The follower's agent ID")
+    ),
+    responses((status = 200, body = ConversationFollowers)),
     extensions(("x-permission" = json!("staff")), ("x-audit" = json!("none")))
 )]
-async fn follow(
+async fn add_follower(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    PathParams(conversation): PathParams<ConversationId>,
+    PathParams((conversation, agent)): PathParams<(ConversationId, AgentId)>,
     JsonBody(EmptyNotificationRequest {}): JsonBody<EmptyNotificationRequest>,
-) -> Reply<ConversationFollowing> {
-    set_following(&state, &identity, conversation, Some(true)).await
+) -> Reply<ConversationFollowers> {
+    Box::pin(set_follower(&state, &identity, conversation, agent, true)).await
 }
 
-/// Stops following a conversation.
+/// Removes a follower from a conversation.
+///
+/// You can remove yourself, and a colleague if you may add a note.
 ///
 /// # Errors
-/// Returns `unknown_conversation` (404) if you may not see it.
+/// Returns `unknown_conversation` (404) if you may not see it, and `forbidden` if you may not remove a colleague.
 #[utoipa::path(
-    delete, path = "/v1/me/following/{conversation}", tag = "me",
-    params(("conversation" = String, Path, description = "The conversation ID (`conv_…`)")),
-    responses((status = 200, body = ConversationFollowing)),
+    delete, path = "/v1/conversations/{conversation}/followers/{agent}", tag = "conversations",
+    params(
+        ("conversation" = String, Path, description = "The conversation ID (`conv_…`)"),
+        ("agent" = String, Path, description = "The follower's agent ID")
+    ),
+    responses((status = 200, body = ConversationFollowers)),
     extensions(("x-permission" = json!("staff")), ("x-audit" = json!("none")))
 )]
-async fn unfollow(
+async fn remove_follower(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    PathParams(conversation): PathParams<ConversationId>,
-) -> Reply<ConversationFollowing> {
-    set_following(&state, &identity, conversation, Some(false)).await
+    PathParams((conversation, agent)): PathParams<(ConversationId, AgentId)>,
+) -> Reply<ConversationFollowers> {
+    Box::pin(set_follower(&state, &identity, conversation, agent, false)).await
 }

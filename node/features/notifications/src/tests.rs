@@ -522,17 +522,11 @@ async fn nothing_is_sent_or_listed_after_access_has_ended() {
 async fn a_follower_hears_of_replies_until_the_conversation_is_erased() {
     let (fixture, sue) = (Fixture::new().await, supervisor());
     let path = fixture.conversation().await;
-    let following = path.replace("/conversations/", "/me/following/");
-    assert_eq!(
-        fixture
-            .rig
-            .call("PUT", &following, &agent("bert"), json!({}))
-            .await
-            .status,
-        404
-    );
+    let (following, own) = (format!("{path}/followers/{SUE}"), format!("{path}/followers/{BERT}"));
+    let hidden = fixture.rig.call("PUT", &own, &agent("bert"), json!({})).await;
+    assert_eq!(hidden.status, 404);
     let followed = fixture.rig.call("PUT", &following, &sue, json!({})).await.ok();
-    assert_eq!(followed, json!({"following": true, "followers": [SUE]}));
+    assert_eq!(followed, json!({"followers": [SUE]}));
     fixture.write(&path, "Hello").await;
     assert_eq!(fixture.unread(&sue).await, json!(["followed"]));
 
@@ -550,13 +544,40 @@ async fn a_follower_hears_of_replies_until_the_conversation_is_erased() {
 }
 
 #[tokio::test]
+async fn a_colleague_who_may_see_a_conversation_is_added_as_a_follower_and_notified_once() {
+    let (fixture, aiko, sue) = (Fixture::new().await, agent("aiko"), supervisor());
+    let (rig, path) = (&fixture.rig, fixture.conversation().await);
+    let list = format!("{path}/followers");
+    let (of_bert, of_sue) = (format!("{list}/{BERT}"), format!("{list}/{SUE}"));
+    let refused = rig.call("PUT", &of_bert, &aiko, json!({})).await;
+    assert_eq!(refused.problem(), (422, "follower_without_access"));
+
+    rig.call("PUT", &of_sue, &aiko, json!({})).await.ok();
+    assert_eq!(fixture.unread(&sue).await, json!(["follower_added"]));
+    fixture.read_all(&sue).await;
+    rig.call("PUT", &of_sue, &aiko, json!({})).await.ok();
+    assert_eq!(fixture.unread(&sue).await, json!([]));
+    assert_eq!(rig.get(&list, &aiko).await.ok(), json!({"followers": [SUE]}));
+    let left = rig.call("DELETE", &of_sue, &aiko, json!(null)).await.ok();
+    assert_eq!(left, json!({"followers": []}));
+
+    // A follower is listed only for as long as they have access.
+    fixture.mention_bert(&path).await;
+    let added = rig.call("PUT", &of_bert, &aiko, json!({})).await.ok();
+    assert_eq!(added, json!({"followers": [BERT]}));
+    let grant = format!("{path}/grants/{BERT}");
+    assert!(rig.call("DELETE", &grant, &aiko, json!(null)).await.status.is_success());
+    assert_eq!(rig.get(&list, &aiko).await.ok(), json!({"followers": []}));
+}
+
+#[tokio::test]
 async fn the_following_view_has_what_the_member_follows() {
     let (fixture, sue) = (Fixture::new().await, supervisor());
     let rig = &fixture.rig;
     let id = rig.waiting_conversation().await;
     let chat = json!({"channel": "web_chat"});
     rig.post("/v1/conversations", &customer("ben"), chat).await.ok();
-    let following = format!("/v1/me/following/{id}");
+    let following = format!("/v1/conversations/{id}/followers/{SUE}");
     rig.call("PUT", &following, &sue, json!({})).await.ok();
     assert_eq!(fixture.followed(&sue).await, [json!(id)]);
     // Conversations that were followed later, and have left memory, do not hide an open one.

@@ -1,31 +1,32 @@
 import { queryOptions, useQuery } from "@tanstack/react-query";
-import { api, queryClient, refreshLists, unwrap } from "@/data";
+import { api, getSession, queryClient, refreshLists, unwrap } from "@/data";
 import { t } from "@/i18n";
 import { toast } from "@/ui";
 
-const PATH = "/v1/me/following/{conversation}";
+const FOLLOWER = "/v1/conversations/{conversation}/followers/{agent}";
 
-const followingQuery = (conversation: string) =>
+/** A conversation's followers. They are fetched only when needed, so that opening one costs nothing. */
+export const followersQuery = (conversation: string) =>
   queryOptions({
-    queryKey: ["following", conversation],
-    queryFn: () => unwrap(api.GET(PATH, { params: { path: { conversation } } })),
+    queryKey: ["followers", conversation],
+    queryFn: () =>
+      unwrap(api.GET("/v1/conversations/{conversation}/followers", { params: { path: { conversation } } })),
     staleTime: 0,
   });
 
-/** Finds out whether the user follows a conversation. It is asked only when needed, so that opening one costs nothing. */
-export const loadFollowing = (conversation: string) => queryClient.prefetchQuery(followingQuery(conversation));
+export const loadFollowing = (conversation: string) => queryClient.prefetchQuery(followersQuery(conversation));
 
 /** Returns whether the user is known to follow a conversation. */
 export const useIsFollowing = (conversation: string) =>
-  useQuery({ ...followingQuery(conversation), enabled: false }).data?.following ?? false;
+  useQuery({ ...followersQuery(conversation), enabled: false }).data?.followers.includes(getSession().agent) ?? false;
 
-export async function setFollowing(conversation: string, isOn: boolean): Promise<void> {
-  const [options, { queryKey }] = [{ params: { path: { conversation } } }, followingQuery(conversation)];
+/** Adds or removes a follower, by default the user. Throws an `ApiError`. */
+export async function setFollowing(conversation: string, isOn: boolean, agent = getSession().agent): Promise<void> {
+  const [params, { queryKey }] = [{ path: { conversation, agent } }, followersQuery(conversation)];
+  const result = await unwrap(isOn ? api.PUT(FOLLOWER, { params, body: {} }) : api.DELETE(FOLLOWER, { params }));
   await queryClient.cancelQueries({ queryKey });
-  queryClient.setQueryData(
-    queryKey,
-    await unwrap(isOn ? api.PUT(PATH, { ...options, body: {} }) : api.DELETE(PATH, options)),
-  );
+  queryClient.setQueryData(queryKey, result);
+  if (agent !== getSession().agent) return;
   refreshLists();
   toast.success(t(isOn ? "conversation.done.followed" : "conversation.done.unfollowed"));
 }

@@ -14,6 +14,7 @@ import { inOrder } from "@/ui/order";
 import { Articles } from "./Articles";
 import { Context, Summary } from "./Context";
 import { Details } from "./Details";
+import { Followers } from "./Followers";
 import { History } from "./History";
 import { Integration } from "./Integration";
 import { useSectionOrder } from "./order";
@@ -68,6 +69,7 @@ export function SidePanel({ conversation, onInsert }: { conversation: Conversati
         t("insights.risk.score"),
         <RiskSection hidesLow customer={conversation.customer} caching={BESIDE_CONVERSATION} />,
       ),
+    lookup("followers", t("panel.followers.title"), <Followers conversation={conversation} />),
     lookup("shared", t("explanation.sharing.title"), <SharedWith conversation={conversation} />),
     lookup("context", t("panel.context"), <Context conversation={conversation} />),
     ...integrations.map(({ name }) =>

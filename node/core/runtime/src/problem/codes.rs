@@ -79,6 +79,7 @@ const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("file_infected", &[422], No, "The virus scanner rejected the file."),
     ("file_store_unavailable", &[503], Yes, "The object store that holds the file did not respond."),
     ("file_type_not_allowed", &[422], No, "The widget does not accept files of this type from customers."),
+    ("follower_without_access", &[422], No, "The agent may not see the conversation, and so cannot follow it."),
     ("forbidden", &[403], No, "The caller is authenticated but is not allowed to perform this operation."),
     ("grant_revoked", &[422], No, "Staff have revoked a recipient's copies of the conversation. Remove the recipient, or set its `regrant`."),
     ("hello_expected", &[], No, "The first frame on the connection was not `hello`."),

@@ -1,8 +1,15 @@
 import { WifiOff } from "lucide-react";
 import { useEffect, useState } from "react";
-import { errorMessage, fallbackSignInUrl, getConnection, useConnectionState, useOfflineStart } from "@/data";
+import {
+  errorMessage,
+  fallbackSignInUrl,
+  getConnection,
+  useConnectionState,
+  useInheritedRefusal,
+  useOfflineStart,
+} from "@/data";
 import { t } from "@/i18n";
-import { Button, formatDateTime, LinkButton, reloadWhenReachable, Spinner, useNow } from "@/ui";
+import { Button, formatDateTime, LinkButton, reloadWhenReachable, Spinner, toast, useNow } from "@/ui";
 import styles from "./ConnectionBanner.module.css";
 
 const STALL_MS = 3000;
@@ -44,6 +51,10 @@ export function ConnectionBanner() {
   const isNoticeable = useLasting(isDown, status === "connecting" ? 3000 : 250);
   const isLong = useLasting(isDown, 6000);
   useNow(30_000);
+  const refusal = useInheritedRefusal().error;
+  useEffect(() => {
+    if (refusal) toast.error(t("agent.connection.refused"), { description: errorMessage(refusal) });
+  }, [refusal]);
   const fallback = fallbackSignInUrl();
   const offline = useOfflineStart();
   const switchTo = (href: string) => (

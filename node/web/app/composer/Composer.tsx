@@ -2,14 +2,14 @@ import type { Conversation } from "@kaiwa/sdk";
 import { Ear, Forward, LayoutTemplate, Lock, Reply, Split } from "lucide-react";
 import { type ReactNode, type Ref, Suspense, useImperativeHandle, useRef, useState } from "react";
 import { Tab, TabList, TabPanel, Tabs } from "react-aria-components";
-import { accessTo, isPhoneCall } from "@/conversation/access";
+import { accessTo } from "@/conversation/access";
 import { claim } from "@/conversation/claim";
 import { composeEmail } from "@/conversation/drafts/compose";
 import { MODES, type Mode, setMode, useDraftStates } from "@/conversation/drafts/drafts";
 import { stageFiles } from "@/conversation/drafts/files";
 import { attempt } from "@/conversation/operations";
 import { hasLeftChat, useChannelAccounts, useEmailedFrom } from "@/conversation/queries";
-import { customerName, nextStep, serverNow, useNames, useSession } from "@/data";
+import { customerName, useNames, useSession } from "@/data";
 import { t, withCatalogs } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import { lazyPage } from "@/navigation/lazyPage";
@@ -18,6 +18,7 @@ import styles from "./Composer.module.css";
 import { DraftEditor } from "./DraftEditor";
 import { ConversationEmail } from "./email/ConversationEmail";
 import { OutgoingRows } from "./OutgoingRows";
+import { type Access, obstacleTo, replyDeadline, windowNotice } from "./obstacles";
 import { useTemplates } from "./templates/queries";
 import { TemplateDialog } from "./templates/TemplateDialog";
 
@@ -25,43 +26,6 @@ const FollowUpNotice = lazyPage(() => withCatalogs(import("./FollowUpNotice"), "
 
 const ICONS = { reply: Reply, note: Lock, whisper: Ear, side: Split };
 const SHORTCUTS = { reply: "r", note: "n", whisper: undefined, side: undefined };
-
-type Access = ReturnType<typeof accessTo>;
-
-/** Returns the provider's deadline for replies. In a web chat, the attribute can only come from the customer. */
-function replyDeadline({ channel, attributes }: Conversation): number | undefined {
-  const deadline = attributes?.answer_until_ms;
-  return channel !== "web_chat" && typeof deadline === "number" && !Number.isNaN(new Date(deadline).getTime())
-    ? deadline
-    : undefined;
-}
-
-/** Says why only a template can reach the customer, or why nothing can. */
-function windowNotice(conversation: Conversation, hasTemplates: boolean) {
-  const deadline = replyDeadline(conversation);
-  const channel = channelLabel(conversation.channel);
-  if (deadline === undefined)
-    return hasTemplates ? { text: t("composer.window.notOpen", { channel }), isClosed: false } : undefined;
-  if (deadline >= serverNow()) return undefined;
-  return { text: t(hasTemplates ? "composer.window.closed" : "composer.blocked.window", { channel }), isClosed: true };
-}
-
-/** Returns the reason why the user cannot send in a mode, apart from the reply window. */
-function obstacleTo(mode: Mode, conversation: Conversation, access: Access): string | undefined {
-  if (access.isReadOnly) return t("composer.blocked.readOnly", { next: nextStep("members:write") });
-  if (mode === "note") return access.canNote ? undefined : t("composer.blocked.note");
-  if (mode === "whisper") return access.canWhisper ? undefined : t("composer.blocked.whisper");
-  if (conversation.quarantine) return t("composer.blocked.quarantine");
-  if (conversation.spam) return t("composer.blocked.spam");
-  if (conversation.live && conversation.status === "resolved") return t("composer.blocked.ended");
-  if (mode === "side") return access.isMine || access.canReply ? undefined : t("composer.blocked.assignee");
-  if (isPhoneCall(conversation)) return t("composer.blocked.call");
-  if (conversation.channel === "voicemail") return t("composer.blocked.voicemail");
-  if (access.canReply) return undefined;
-  if (access.role) return t("composer.blocked.role");
-  if (access.canTakeOver) return t("composer.blocked.colleague", { name: conversation.assignee_name ?? "" });
-  return t(conversation.assignee ? "composer.blocked.assignee" : "composer.blocked.routing");
-}
 
 /** Says who will read a message, or what else sending it does. */
 function hintFor(

@@ -25,6 +25,9 @@ export const useConnectionState = create<{ status: ConnectionStatus; error?: Api
   status: "connecting",
 }));
 
+/** The refusal of a command from before a reload, such as a transfer. Its caller is gone, and cannot report it. */
+export const useInheritedRefusal = create<{ error?: ApiError }>(() => ({}));
+
 const options = () => ({ nodes, tokens: credential, storageKey: storageKey("connection") });
 
 /** Returns the tab's connection. Throws unless the session is loaded. */

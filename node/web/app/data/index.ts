@@ -2,7 +2,16 @@ export { ApiError, unwrap } from "@kaiwa/sdk";
 export { setTyping, useTyping, useViewers, type Viewer, type ViewerActivity } from "./activity";
 export { type AgentState, type Offer, onAgentFrame, useAgentState } from "./agent";
 export { api, apiFetch, apiUrl, postOnUnload, uploadFile } from "./client";
-export { command, findTargets, getConnection, onFrame, repeat, serverNow, useConnectionState } from "./connection";
+export {
+  command,
+  findTargets,
+  getConnection,
+  onFrame,
+  repeat,
+  serverNow,
+  useConnectionState,
+  useInheritedRefusal,
+} from "./connection";
 export {
   cacheConversation,
   conversationQuery,

@@ -1,6 +1,6 @@
 import { ApiError, backoff, isSessionRefusal, sleep } from "@kaiwa/sdk";
 import { credential, nodes, TOKEN_KEY } from "./client";
-import { getConnection } from "./connection";
+import { getConnection, useInheritedRefusal } from "./connection";
 import { reportActivity } from "./idle";
 import { forgetUser, resumeLastUser } from "./lastUser";
 import { refreshLists } from "./queries";
@@ -96,6 +96,10 @@ async function connect(): Promise<void> {
   await connection.start();
   // The outbox repeats the messages from before a reload, as it does those of closed tabs.
   for (const { id } of connection.outbox.pending) if (id.startsWith(storageKey(""))) connection.outbox.cancel(id);
+  const inherited = new Set(connection.outbox.pending.map(({ id }) => id));
+  connection.outbox.settled.subscribe(({ id }, result) => {
+    if (inherited.delete(id) && result instanceof ApiError) useInheritedRefusal.setState({ error: result });
+  });
 }
 
 /** Returns the URL of the sign-in page, with the page to return to and the reason for signing in again. */

@@ -7,6 +7,7 @@ import {
   errorMessage,
   findTargets,
   serverNow,
+  useConnectionState,
   useDirectory,
   usePresence,
   useSession,
@@ -17,6 +18,7 @@ import { accessTo } from "../access";
 import { waitForSends } from "../drafts/pending";
 import { updateWithUndo } from "../operations";
 import { agentItem } from "../pickers";
+import { warnBeforeLeaving } from "../unconfirmed";
 import styles from "./Dialogs.module.css";
 import type { ConversationDialogProps } from "./FormDialog";
 import { useSubmission } from "./useSubmission";
@@ -38,12 +40,14 @@ function ChoiceDialog({
   onClose: () => void;
 }) {
   const { mutate, isPending, error } = useSubmission(
-    (id: string) => choices.find((choice) => choice.id === id)?.run(),
+    (id: string) => warnBeforeLeaving(Promise.resolve(choices.find((choice) => choice.id === id)?.run())),
     onClose,
   );
+  const isConnected = useConnectionState(({ status }) => status === "connected");
   return (
     <Dialog isOpen title={title} description={description} onOpenChange={onClose}>
       {error && <Banner tone="danger">{errorMessage(error)}</Banner>}
+      {isPending && !isConnected && <Banner>{t("conversation.transfer.waiting")}</Banner>}
       <div className={styles.list} aria-busy={isPending}>
         <PickerList label={title} items={choices} onSelect={(id) => isPending || mutate(id)} />
       </div>

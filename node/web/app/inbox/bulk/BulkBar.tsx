@@ -1,22 +1,26 @@
-import type { Conversation, ConversationUpdate } from "@kaiwa/sdk";
+import type { ConversationUpdate } from "@kaiwa/sdk";
 import {
   AlarmClock,
   Check,
   Ellipsis,
   Hourglass,
+  Lock,
   MailOpen,
   MessageSquareDot,
   OctagonAlert,
+  Reply,
   RotateCcw,
   ShieldCheck,
   Tag,
   UserRound,
+  Zap,
 } from "lucide-react";
 import { useRef, useState } from "react";
 import { Toolbar } from "react-aria-components";
 import { attempt } from "@/conversation/operations";
 import { AssigneePicker, SnoozeMenu, TagPicker } from "@/conversation/pickers";
 import { setUnread } from "@/conversation/unread";
+import { useCan, useResources } from "@/data";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import {
@@ -34,13 +38,16 @@ import {
 } from "@/ui";
 import styles from "./Bulk.module.css";
 import { runBulk } from "./run";
-import type { BulkAction } from "./state";
+import { type BulkAction, useBulk } from "./state";
+import type { Selection } from "./useSelection";
 
 const ENDINGS = { resolve: { status: "resolved" }, spam: { spam: true } } as const;
 type Ending = keyof typeof ENDINGS;
+const DIALOG_ICONS = { reply: Reply, note: Lock, macro: Zap };
 
 /** The actions for the selected conversations. */
-export function BulkBar({ conversations, onStart }: { conversations: Conversation[]; onStart: () => void }) {
+export function BulkBar({ selection }: { selection: Selection }) {
+  const conversations = [...selection.selected.values()];
   const [confirming, setConfirming] = useState<Ending>();
   const toolbar = useRef<HTMLDivElement>(null);
   const liveCount = conversations.filter(({ live, status }) => live && status !== "resolved").length;
@@ -51,10 +58,10 @@ export function BulkBar({ conversations, onStart }: { conversations: Conversatio
   );
 
   function run(action: BulkAction, update: ConversationUpdate) {
-    onStart();
     void runBulk(
       action,
       conversations.map((conversation) => ({ conversation, update })),
+      selection,
     );
   }
   // Undo cannot bring back a customer who has left a chat or call.
@@ -63,7 +70,7 @@ export function BulkBar({ conversations, onStart }: { conversations: Conversatio
   // As in a mail client, a selection with any unread conversation is marked as read.
   const marking = conversations.some(({ unread }) => unread) ? "markRead" : "markUnread";
   async function mark() {
-    onStart();
+    selection.clear();
     const unresolved = conversations.filter(({ status }) => status !== "resolved");
     const unread = marking === "markUnread";
     const changed = unresolved.filter((conversation) => Boolean(conversation.unread) !== unread);
@@ -72,7 +79,20 @@ export function BulkBar({ conversations, onStart }: { conversations: Conversatio
     toast.success(t(`inbox.done.${marking}`, { count: changed.length }), { undo });
   }
 
+  const canWrite = useCan("conversations:handle", "conversations:write");
+  const hasMacros = Boolean(useResources("macro").data?.length);
+  const dialogs = (["reply", "note", "macro"] as const)
+    .filter((kind) => (kind === "macro" ? hasMacros : canWrite))
+    .map((kind) => ({
+      id: `inbox.bulk.${kind}`,
+      label: t(`inbox.bulk.${kind}`, { count: conversations.length }),
+      group: t("inbox.bulk.label"),
+      icon: DIALOG_ICONS[kind],
+      run: () => useBulk.setState({ dialog: { kind, conversations, selection } }),
+    }));
+
   useCommands([
+    ...dialogs,
     {
       id: "inbox.bulk",
       label: t("inbox.command.bulk"),
@@ -133,6 +153,12 @@ export function BulkBar({ conversations, onStart }: { conversations: Conversatio
             {t("common.more")}
           </Button>
           <Menu placement="top end">
+            {dialogs.map(({ id, label, icon, run: open }) => (
+              <MenuItem key={id} icon={icon} onAction={open}>
+                {label}
+              </MenuItem>
+            ))}
+            {dialogs.length > 0 && <MenuSeparator />}
             <MenuSection title={t("inbox.filter.priority")}>
               {PRIORITIES.map((priority) => (
                 <MenuItem

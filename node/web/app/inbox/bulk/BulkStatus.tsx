@@ -3,18 +3,18 @@ import { customerName, errorMessage, referenceOf } from "@/data";
 import { t } from "@/i18n";
 import { Button, Dialog, Progress } from "@/ui";
 import styles from "./Bulk.module.css";
-import { runBulk, undoFor } from "./run";
-import { type BulkAction, type Outcome, useBulk } from "./state";
+import { failureTitle, runBulk, undoFor } from "./run";
+import { type BulkReport, isMessage, useBulk } from "./state";
 
-function Report({ action, outcomes }: { action: BulkAction; outcomes: Outcome[] }) {
+function Report({ action, outcomes, selection }: BulkReport) {
   const failed = outcomes.filter(({ error }) => error);
   const succeeded = outcomes.filter(({ error }) => !error);
   const undo = undoFor(action, outcomes);
   return (
     <Dialog
       isOpen
-      onOpenChange={() => useBulk.setState({ report: undefined })}
-      title={t("inbox.bulk.failed", { count: failed.length })}
+      onOpenChange={() => useBulk.setState(({ reports }) => ({ reports: reports.slice(1) }))}
+      title={failureTitle(action, failed.length)}
       description={succeeded.length > 0 && t(`inbox.done.${action}`, { count: succeeded.length })}
       footer={
         <>
@@ -23,7 +23,7 @@ function Report({ action, outcomes }: { action: BulkAction; outcomes: Outcome[] 
               {t("common.undo")}
             </Button>
           )}
-          <Button slot="close" onPress={() => runBulk(action, failed)}>
+          <Button slot="close" onPress={() => runBulk(action, failed, selection)}>
             {t("inbox.bulk.retry")}
           </Button>
           <Button slot="close" variant="primary">
@@ -45,7 +45,7 @@ function Report({ action, outcomes }: { action: BulkAction; outcomes: Outcome[] 
               #{conversation.number} {customerName(conversation)}
               {conversation.subject && ` · ${conversation.subject}`}
             </a>
-            <p>{error ? errorMessage(error) : t("inbox.bulk.updated")}</p>
+            <p>{error ? errorMessage(error) : t(isMessage(action) ? "inbox.bulk.sent" : "inbox.bulk.updated")}</p>
           </li>
         ))}
       </ul>
@@ -55,7 +55,7 @@ function Report({ action, outcomes }: { action: BulkAction; outcomes: Outcome[] 
 
 /** The progress of a bulk update, and then the result for each conversation if any of them failed. */
 export function BulkStatus() {
-  const { progress, report } = useBulk();
+  const { progress, reports } = useBulk();
   return (
     <>
       {progress && (
@@ -67,7 +67,7 @@ export function BulkStatus() {
           />
         </div>
       )}
-      {report && <Report {...report} />}
+      {reports[0] && <Report {...reports[0]} />}
     </>
   );
 }

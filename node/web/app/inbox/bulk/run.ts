@@ -2,16 +2,20 @@
 import { type ConversationUpdate, randomId, sleep } from "@kaiwa/sdk";
 import { waitForSends } from "@/conversation/drafts/pending";
 import { askRequired, missingIn } from "@/conversation/required";
+import { warnBeforeLeaving } from "@/conversation/unconfirmed";
 import { affectsReplies, reopenIfUnseen, setsAside } from "@/conversation/unseen";
-import { api, keys, refresh, refreshLists, serverNow, unwrap } from "@/data";
+import { ApiError, api, keys, refresh, refreshLists, serverNow, unwrap, updateConversation } from "@/data";
 import { t } from "@/i18n";
 import { toast } from "@/ui";
 import { inverseOf } from "./changes";
-import { type BulkAction, type Change, type Outcome, useBulk } from "./state";
+import { type BulkAction, type Change, isMessage, type Outcome, useBulk, useBulkTexts } from "./state";
+import type { Selection } from "./useSelection";
 
 /** Below the API's limit of 200, so that progress is visible. */
 const BATCH_SIZE = 50;
 const ATTEMPTS_MAX = 8;
+/** Leaves some of the browser's connections to the user's other work. */
+const CONCURRENT_REQUESTS = 3;
 
 const instance = randomId();
 let batchNumber = 0;
@@ -52,9 +56,33 @@ function advance(done: number, total: number) {
   useBulk.setState({ progress: progress.done < progress.total ? progress : undefined });
 }
 
+/** Sends the changes that have a request of their own. Once the server is unreachable, the rest fail without waiting for it. */
+async function sendEach(changes: Change[]): Promise<Outcome[]> {
+  const outcomes: Outcome[] = changes.map((change) => ({ ...change, error: undefined }));
+  const queue = outcomes.values();
+  let outage: ApiError | undefined;
+  async function work() {
+    for (const outcome of queue) {
+      const { conversation, update, request } = outcome;
+      try {
+        if (outage) throw outage;
+        if (Object.keys(update).length > 0) await updateConversation(conversation.conversation, update);
+        await request?.send();
+      } catch (error) {
+        outcome.error = error;
+        if (error instanceof ApiError && ["network", "no_leader"].includes(error.code)) outage = error;
+      }
+      advance(1, 0);
+    }
+  }
+  await Promise.all(Array.from({ length: CONCURRENT_REQUESTS }, work));
+  return outcomes;
+}
+
 async function sendAll(changes: Change[]): Promise<Outcome[]> {
-  const outcomes: Outcome[] = [];
-  for (const group of Map.groupBy(changes, ({ update }) => JSON.stringify(update)).values()) {
+  const outcomes = await sendEach(changes.filter(({ request }) => request));
+  const updates = changes.filter(({ request }) => !request);
+  for (const group of Map.groupBy(updates, ({ update }) => JSON.stringify(update)).values()) {
     while (group[0]) {
       const { update } = group[0];
       const batch = group.splice(0, BATCH_SIZE);
@@ -81,8 +109,8 @@ async function completeRequired(outcomes: Outcome[]): Promise<Outcome[]> {
   );
   if (!values) return outcomes;
   advance(0, lacking.length);
-  const completed = lacking.map(({ conversation, update, missing }) => ({
-    conversation,
+  const completed = lacking.map(({ update, missing, ...change }) => ({
+    ...change,
     update: {
       ...update,
       fields: Object.fromEntries(Object.entries(values.fields ?? {}).filter(([name]) => missing.fields.includes(name))),
@@ -92,43 +120,59 @@ async function completeRequired(outcomes: Outcome[]): Promise<Outcome[]> {
   return [...outcomes.filter(({ error }) => !missingIn(error)), ...(await sendAll(completed))];
 }
 
-/** Applies the changes. Success is reported in a toast with Undo, and any failure in a report. Never rejects. */
-export async function runBulk(action: BulkAction, changes: Change[]): Promise<void> {
-  const warnBeforeLeaving = (event: Event) => event.preventDefault();
-  addEventListener("beforeunload", warnBeforeLeaving);
+export const failureTitle = (action: BulkAction, count: number) =>
+  t(isMessage(action) ? "inbox.bulk.notSent" : "inbox.bulk.failed", { count });
+
+async function apply(changes: Change[]): Promise<Outcome[]> {
   advance(0, changes.length);
   const outcomes: Outcome[] = [];
   const ready: Change[] = [];
   for (const change of changes) {
     try {
-      if (affectsReplies(change.update)) await waitForSends(change.conversation);
+      if (change.request || affectsReplies(change.update)) await waitForSends(change.conversation);
       ready.push(change);
     } catch (error) {
       outcomes.push({ ...change, error });
       advance(1, 0);
     }
   }
-  outcomes.push(...(await completeRequired(await sendAll(ready))));
-  removeEventListener("beforeunload", warnBeforeLeaving);
+  return [...outcomes, ...(await completeRequired(await sendAll(ready)))];
+}
+
+/**
+ * Applies the changes. Success is reported in a toast with Undo, and any failure in a report. Only the conversations that
+ * failed stay in `selection`. Never rejects.
+ */
+export async function runBulk(action: BulkAction, changes: Change[], selection?: Selection): Promise<void> {
+  selection?.clear();
+  const outcomes = await warnBeforeLeaving(apply(changes));
   refreshLists();
   refresh({ queryKey: keys.conversations });
-  if (outcomes.some(({ error }) => error)) useBulk.setState({ report: { action, outcomes } });
-  else toast.success(t(`inbox.done.${action}`, { count: outcomes.length }), { undo: undoFor(action, outcomes) });
+  const failed = outcomes.filter(({ error }) => error).map(({ conversation }) => conversation);
+  if (failed.length > 0) {
+    selection?.restore(failed);
+    useBulk.setState(({ reports }) => ({ reports: [...reports, { action, outcomes, selection }] }));
+    if (!useBulk.getState().hasList)
+      toast.error(failureTitle(action, failed.length), { description: t("inbox.bulk.seeReport") });
+  } else {
+    if (isMessage(action)) useBulkTexts.setState({ [action]: "" });
+    toast.success(t(`inbox.done.${action}`, { count: outcomes.length }), { undo: undoFor(action, outcomes) });
+  }
   void reopenUnseen(outcomes);
 }
 
 /** Checks one conversation at a time, so that the user's next requests are not held up. */
 async function reopenUnseen(outcomes: Outcome[]): Promise<void> {
-  for (const { conversation, update, error } of outcomes) {
-    if (!error && setsAside(update)) await reopenIfUnseen(conversation, conversation.last_seq);
+  for (const { conversation, update, request, error } of outcomes) {
+    if (!error && (request?.setsAside || setsAside(update))) await reopenIfUnseen(conversation, conversation.last_seq);
   }
 }
 
 /** Returns a function that reverts the successful changes, or `undefined` if there is nothing to revert. */
 export function undoFor(action: BulkAction, outcomes: Outcome[]): (() => Promise<void>) | undefined {
   if (action === "restore") return undefined;
-  const changes = outcomes.flatMap(({ conversation, update, error }) => {
-    const inverse = !error && inverseOf(update, conversation, serverNow());
+  const changes = outcomes.flatMap(({ conversation, update, request, error }) => {
+    const inverse = !error && !request && inverseOf(update, conversation, serverNow());
     return inverse ? [{ conversation, update: inverse }] : [];
   });
   return changes.length > 0 ? () => runBulk("restore", changes) : undefined;

@@ -46,14 +46,23 @@ export function useSelection(rows: Conversation[], listKey: string) {
     [rows, state],
   );
 
-  function select(conversations: Conversation[]) {
+  function stateOf(conversations: Conversation[]): State {
     const loaded = new Set(rows.map(idOf));
-    setState({
+    return {
       listKey,
       ids: new Set(conversations.map(idOf)),
       unloaded: conversations.filter((row) => !loaded.has(idOf(row))),
-    });
+    };
   }
 
-  return { selected, toggle, select, selectLoaded: () => select(rows), clear: () => setState(empty(listKey)) };
+  return {
+    selected,
+    toggle,
+    select: (conversations: Conversation[]) => setState(stateOf(conversations)),
+    selectLoaded: () => setState(stateOf(rows)),
+    clear: () => setState(empty(listKey)),
+    /** Selects conversations again, unless the user has gone on to another list or selection. */
+    restore: (conversations: Conversation[]) =>
+      setState((now) => (now.listKey === listKey && now.ids.size === 0 ? stateOf(conversations) : now)),
+  };
 }

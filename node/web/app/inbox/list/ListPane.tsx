@@ -1,14 +1,15 @@
 import { hashKey } from "@tanstack/react-query";
 import clsx from "clsx";
 import { CheckCheck } from "lucide-react";
-import { Suspense } from "react";
+import { Suspense, useEffect } from "react";
 import { useCan } from "@/data";
 import { useOfflineStart } from "@/data/lastUser";
-import { t } from "@/i18n";
+import { t, withCatalogs } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
+import { Isolated } from "@/navigation/Isolated";
 import { lazyPage } from "@/navigation/lazyPage";
 import { Banner, Button, Checkbox, ErrorState, SkeletonRows } from "@/ui";
-import { useBulk } from "../bulk/state";
+import { closeDialog, useBulk } from "../bulk/state";
 import { useSelection } from "../bulk/useSelection";
 import { FilterMenu } from "../filters/FilterMenu";
 import { applyOverrides, diffFilter, type Overrides } from "../filters/filter";
@@ -22,6 +23,8 @@ import { useConversationList } from "./queries";
 
 const BulkBar = lazyPage(() => import("../bulk/BulkBar"), "BulkBar");
 const BulkStatus = lazyPage(() => import("../bulk/BulkStatus"), "BulkStatus");
+const MacroDialog = lazyPage(() => withCatalogs(import("../bulk/MacroDialog"), "automation"), "MacroDialog");
+const MessageDialog = lazyPage(() => import("../bulk/MessageDialog"), "MessageDialog");
 const SelectionSummary = lazyPage(() => import("../bulk/SelectionSummary"), "SelectionSummary");
 const EmptyList = lazyPage(() => import("./EmptyList"), "EmptyList");
 const FilterChips = lazyPage(() => import("../filters/FilterChips"), "FilterChips");
@@ -46,7 +49,12 @@ export function ListPane({ view, overrides, current, onOverridesChange, onEditVi
   const { query, rows } = useConversationList(filter, listKey, view.id === "mine" && !isFiltered);
   const selection = useSelection(rows, listKey);
   const count = selection.selected.size;
-  const hasBulkStatus = useBulk(({ progress, report }) => Boolean(progress || report));
+  const hasBulkStatus = useBulk(({ progress, reports }) => Boolean(progress || reports[0]));
+  const dialog = useBulk((state) => state.dialog);
+  useEffect(() => {
+    useBulk.setState({ hasList: true });
+    return () => useBulk.setState({ hasList: false, dialog: undefined });
+  }, []);
   const isTable = useIsTable();
   const canSelect = useCan("conversations:handle", "conversations:manage", "conversations:write");
 
@@ -173,10 +181,13 @@ export function ListPane({ view, overrides, current, onOverridesChange, onEditVi
         </Banner>
       )}
       {content()}
-      <Suspense>
-        {count > 0 && <BulkBar conversations={[...selection.selected.values()]} onStart={selection.clear} />}
-      </Suspense>
+      <Suspense>{count > 0 && <BulkBar selection={selection} />}</Suspense>
       <Suspense>{hasBulkStatus && <BulkStatus />}</Suspense>
+      {dialog && (
+        <Isolated onError={closeDialog}>
+          {dialog.kind === "macro" ? <MacroDialog {...dialog} /> : <MessageDialog {...dialog} kind={dialog.kind} />}
+        </Isolated>
+      )}
     </>
   );
 }

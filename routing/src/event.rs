@@ -1210,6 +1210,11 @@ pub enum AgentItemKind {
 }
 
 impl AgentItemKind {
+    /// The `why` of [`Self::Left`] for a participant who took over the conversation.
+    pub const BECAME_ASSIGNEE: &'static str = "became the assignee";
+    /// The `why` of [`Self::Left`] for a participant whom someone removed.
+    pub const REMOVED: &'static str = "removed";
+
     /// Returns the customer if this notification is an offer or an assignment, and `None` otherwise.
     pub fn customer(&self) -> Option<&CustomerId> {
         match self {

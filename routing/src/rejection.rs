@@ -4,6 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::{AgentId, CalendarId, ConversationId, Epoch, FileId, QueueId};
 
+/// The `why` of [`Rejection::NoCapacity`] for an agent whose capacity lacks the channel. Nodes derive an error code from it.
+pub const CHANNEL_NOT_SERVED: &str = "they do not handle this channel";
+
 /// The reason why the state machine rejected a command. A rejected command has no effect.
 ///
 /// Every replica rejects a command for the same reason. Rejections are not stored under the idempotency key, so a retry

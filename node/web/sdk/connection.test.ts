@@ -214,7 +214,8 @@ describe("an assigned conversation", () => {
     [{ type: "unassigned", reason: "closed" }, 1],
     [{ type: "wrap_up_ended" }, 1],
     [{ type: "unassigned", reason: "transferred" }, 2],
-    [{ type: "left_as", why: "removed" }, 2],
+    [{ type: "left_as", reason: "removed" }, 2],
+    [{ type: "left_as", reason: "became_assignee" }, 1],
   ])("has been followed after %j %i times", async (frame, count) => {
     const { socket } = await openAssigned();
     socket.push({ ...frame, agent_seq: 2, conversation: "c" });

@@ -155,7 +155,7 @@ export class Transcripts {
       case "left_as":
       case "wrap_up_ended":
       case "invitation_ended": {
-        if (frame.type === "left_as" && frame.why === "became the assignee") break;
+        if (frame.type === "left_as" && frame.reason === "became_assignee") break;
         if (frame.type === "invitation_ended" && frame.outcome === "accepted") break;
         this.#assigned.delete(frame.conversation);
         const isClosed = frame.type === "wrap_up_ended" || (frame.type === "unassigned" && frame.reason === "closed");

@@ -15,7 +15,7 @@ pub use crate::conversation::{
 pub use from_client::{
     BadFrame, ClientEnvelope, ClientFrame, RequestedPresence, Resume, Target, TargetFilter, TargetId, web_chat,
 };
-pub use from_server::{Ack, AgentTarget, ErrorFrame, QueueTarget, ServerFrame, Targets, Welcome};
+pub use from_server::{Ack, AgentTarget, ErrorFrame, LeftReason, QueueTarget, ServerFrame, Targets, Welcome};
 
 /// The protocol version, which every frame carries in its `v` field.
 pub const VERSION: u16 = 1;

@@ -54,6 +54,10 @@ pub struct FieldProblem {
     /// A JSON Pointer (RFC 6901) to the invalid field.
     #[schema(example = "/message/text")]
     pub pointer: String,
+    /// A stable, machine-readable code, such as `missing_field`. For `policy_rejected`, it is that of the routing check.
+    // Release 1.0 omits it, and a client may reach such a node.
+    #[schema(required = false, example = "missing_field")]
+    pub code: &'static str,
     /// A human-readable description of why the field is invalid.
     pub detail: String,
 }
@@ -84,6 +88,7 @@ impl Problem {
     pub fn at(mut self, pointer: impl Into<String>) -> Self {
         self.errors.push(FieldProblem {
             pointer: pointer.into(),
+            code: self.code,
             detail: self.detail.clone(),
         });
         self
@@ -222,6 +227,7 @@ impl FromIterator<ValidationError> for Problem {
             };
             let field = FieldProblem {
                 pointer: fault.path,
+                code: fault.code,
                 detail,
             };
             let problem = problem

@@ -87,7 +87,7 @@ function report(frame: Extract<ServerFrame, { agent_seq: number }>, before: Agen
     const reason = `agent.notice.reason.${frame.reason}`;
     add("unassigned", t("agent.notice.unassigned", { name }), { detail: isMessageKey(reason) ? t(reason) : undefined });
   } else if (frame.type === "left_as") {
-    if (frame.why === "removed") add("unassigned", t("agent.notice.removed", { name }));
+    if (frame.reason === "removed") add("unassigned", t("agent.notice.removed", { name }));
   } else if (frame.type === "presence" || frame.type === "snapshot") {
     const [was, now] = [before.presence, frame.presence];
     if (now === "offline" && typeof was === "object" && "disconnected" in was) {

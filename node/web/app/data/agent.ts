@@ -73,7 +73,7 @@ function reduce({ offers, active }: AgentState, frame: ServerFrame): Partial<Age
     case "read":
       return current && { active: { ...active, [id]: withReceipt(current, frame) } };
     case "left_as":
-      return frame.why === "became the assignee" ? undefined : { active: others };
+      return frame.reason === "became_assignee" ? undefined : { active: others };
     case "unassigned":
     case "following_ended":
       return { active: others };

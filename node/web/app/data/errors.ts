@@ -22,9 +22,7 @@ const ALIASES: Record<string, string> = {
 export function errorMessage(error: unknown): string {
   if (!(error instanceof Object && "code" in error && typeof error.code === "string")) return t("errors.internal");
   const detail = "detail" in error ? error.detail : "message" in error ? error.message : undefined;
-  // The code is the same as for an agent who is busy, but waiting would not help.
-  const isUnserved = error.code.endsWith("_capacity") && String(detail).endsWith("do not handle this channel");
-  const key = `errors.${isUnserved ? "channel_not_served" : (ALIASES[error.code] ?? error.code)}`;
+  const key = `errors.${ALIASES[error.code] ?? error.code}`;
   if (isMessageKey(key)) return t(key, { detail: serverText(String(detail)), next: nextStep() });
   // Only other languages load these general sentences. They replace a description that has no translation.
   const isMissing = "status" in error && error.status === 404;

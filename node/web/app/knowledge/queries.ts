@@ -62,11 +62,15 @@ export function useCategoryOptions() {
   return data.map(({ name, resource }) => ({ id: name, label: localized(resource.title) }));
 }
 
-/** Says why an article could not be saved or published. */
-export function saveError(error: unknown): string {
+/** The most JSON that the server stores for one article. */
+const ARTICLE_MAX_BYTES = 120 << 10;
+
+/** Says why an article could not be saved or published. `article` is its content, or the files that it comes from. */
+export function saveError(error: unknown, article: unknown): string {
   const code = error instanceof ApiError ? error.code : "";
-  if (code === "body_too_large" || (code === "too_large" && !/number of/.test(String(error))))
-    return t("knowledge.tooLong");
+  // The number of articles has a limit with the same code. The margin is for the defaults that the server adds.
+  const isLong = new Blob([JSON.stringify(article)]).size > ARTICLE_MAX_BYTES - 1024;
+  if (code === "body_too_large" || (code === "too_large" && isLong)) return t("knowledge.tooLong");
   if (code === "unknown_resource") return t("knowledge.category.missing");
   return fieldProblems(error)[0]?.detail ?? errorMessage(error);
 }

@@ -16,7 +16,7 @@ use crate::command::{Author, Explanation};
 use crate::event::{AgentItemKind, Event, OfferOutcome, Receipt};
 use crate::ids::{AgentId, Channel, ConversationId, Epoch, Millis, QueueId};
 use crate::limits;
-use crate::rejection::Rejection;
+use crate::rejection::{CHANNEL_NOT_SERVED, Rejection};
 use crate::response::Action;
 use crate::settings::{AssignmentMethod, CrossQueue};
 use crate::state::draft::{Draft, must_be_connected};
@@ -278,7 +278,7 @@ fn no_capacity(why: Option<NoCapacity>) -> Result<(), Rejection> {
         Some(NoCapacity::InterruptibleFull) => "their capacity for interruptible work is fully used",
         Some(NoCapacity::RateReached) => "they have reached their offer rate limit",
         Some(NoCapacity::WarmingUp) => "they signed in recently and are still in their warm-up period",
-        Some(NoCapacity::ChannelNotServed) => "they do not handle this channel",
+        Some(NoCapacity::ChannelNotServed) => CHANNEL_NOT_SERVED,
         Some(NoCapacity::ChannelFull) => "they have reached their conversation limit for this channel",
         Some(NoCapacity::TotalFull) => "their total capacity is fully used",
         Some(NoCapacity::ExclusiveNeedsAll) => "the channel requires an agent with no other conversations",

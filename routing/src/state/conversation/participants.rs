@@ -202,7 +202,7 @@ pub(crate) fn remove(
                 why: "the assignee cannot remove a supervisor from the conversation".to_owned(),
             });
         }
-        (Some(_), _) => go(d, id, agent, "removed")?,
+        (Some(_), _) => go(d, id, agent, AgentItemKind::REMOVED)?,
         (None, Some(_)) => {
             let why = "canceled by the assignee".to_owned();
             end_invitation(d, id, agent, OfferOutcome::Withdrawn { why })?;
@@ -429,14 +429,13 @@ pub(crate) fn is_in_conference(d: &Draft<'_>, id: ConversationId, agent: AgentId
 /// Removes an agent from the conversation's additional participants, if they are one, because they are becoming its
 /// assignee. Returns the transcript entry that announces the new assignee.
 pub(crate) fn becomes_owner(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Result<EntryKind, Rejection> {
-    const REASON: &str = "became the assignee";
     match d.conversation(id)?.role_of(agent) {
         Some(role) if role.for_customer() => {
-            end_role(d, id, (agent, role), REASON)?;
+            end_role(d, id, (agent, role), AgentItemKind::BECAME_ASSIGNEE)?;
             Ok(EntryKind::TookOver { agent })
         }
         _ => {
-            go(d, id, agent, REASON)?;
+            go(d, id, agent, AgentItemKind::BECAME_ASSIGNEE)?;
             Ok(EntryKind::Joined { agent })
         }
     }

@@ -172,6 +172,7 @@ fn lint_problem(findings: &[Finding]) -> Option<Problem> {
     let mut problem = Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "policy_rejected", detail);
     let field = |one: &&Finding| FieldProblem {
         pointer: one.spot.pointer(),
+        code: one.code,
         detail: format!("{}: {}: {}", one.code, one.of, one.message),
     };
     problem.errors = errors.iter().map(field).collect();

@@ -155,6 +155,7 @@ impl PolicyEdit {
         let mut problem = refused(format!("{}: {}", first.of, first.message));
         let field = |one: &&Finding| FieldProblem {
             pointer: self.pointer(&one.spot),
+            code: one.code,
             detail: format!("{}: {}: {}", one.code, one.of, one.message),
         };
         problem.errors = errors.iter().map(field).collect();

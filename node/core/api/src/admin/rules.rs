@@ -86,6 +86,7 @@ fn field(rule: Option<usize>, error: &RuleError) -> FieldProblem {
     };
     FieldProblem {
         pointer,
+        code: "bad_rule",
         detail: error.to_string(),
     }
 }

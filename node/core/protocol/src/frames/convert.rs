@@ -3,7 +3,7 @@
 use routing::command::{Body, PresenceChange, Schedule, ScheduleUntil, TransferTarget};
 use routing::event::{AgentItem, AgentItemKind, Receipt};
 
-use super::{Ack, RequestedPresence, ScheduledFor, ServerFrame, Target, Text};
+use super::{Ack, LeftReason, RequestedPresence, ScheduledFor, ServerFrame, Target, Text};
 
 impl ServerFrame {
     /// Converts an item of an agent's notification stream to the frame that delivers it.
@@ -120,6 +120,11 @@ impl ServerFrame {
                 at_ms,
                 conversation,
                 role,
+                reason: match why.as_str() {
+                    AgentItemKind::BECAME_ASSIGNEE => LeftReason::BecameAssignee,
+                    AgentItemKind::REMOVED => LeftReason::Removed,
+                    _ => LeftReason::Other,
+                },
                 why,
             },
             AgentItemKind::Mentioned { conversation, seq, by } => Self::Mentioned {
@@ -200,6 +205,35 @@ impl From<Schedule> for ScheduledFor {
             at_ms,
             agent,
             keep_age: schedule.keep_age,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use routing::command::Role;
+    use routing::ids::{AgentId, ConversationId};
+
+    use super::*;
+
+    #[test]
+    fn the_stored_text_of_a_departure_has_a_stable_reason() {
+        for (why, reason) in [
+            ("became the assignee", "became_assignee"),
+            ("removed", "removed"),
+            ("closed", "other"),
+        ] {
+            let item = AgentItem {
+                agent: AgentId(1),
+                agent_seq: 1,
+                at_ms: 1,
+                kind: AgentItemKind::Left {
+                    conversation: ConversationId(1),
+                    role: Role::Consult,
+                    why: why.to_owned(),
+                },
+            };
+            assert_eq!(serde_json::json!(ServerFrame::of_item(&item))["reason"], reason);
         }
     }
 }

@@ -272,6 +272,9 @@ pub enum ServerFrame {
         /// The role that the agent had in the conversation.
         role: Role,
         /// The reason why the agent's participation ended.
+        #[serde(default)]
+        reason: LeftReason,
+        /// A description of the reason in English, which may change.
         why: String,
     },
     /// A colleague mentioned the agent in a note.
@@ -372,6 +375,19 @@ pub struct Ack {
     /// Whether the command was a retry, in which case this acknowledgment repeats the original result.
     #[serde(default)]
     pub repeated: bool,
+}
+
+/// The reason why an agent is no longer a participant in a conversation.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum LeftReason {
+    /// The agent is now the conversation's assignee, and keeps their access to it.
+    BecameAssignee,
+    /// Someone removed the agent.
+    Removed,
+    /// Any other reason. For example, the agent left, or the conversation was closed.
+    #[default]
+    Other,
 }
 
 /// An error response to a client's frame. The frame had no effect, unless the code is `outcome_unknown`.

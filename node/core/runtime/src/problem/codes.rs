@@ -56,6 +56,7 @@ const CODES: &[(&str, &[u16], Retry, &str)] = &[
     ("challenge_failed", &[403], No, "The solution of the widget's challenge is wrong, has expired or was already used."),
     ("challenge_required", &[403], No, "The widget requires a solved challenge before it issues a token to a new visitor."),
     ("channel_misconfigured", &[422], No, "This build cannot use the channel account's stored configuration."),
+    ("channel_not_served", &[409], No, "The agent's capacity does not include the conversation's channel."),
     ("channel_paused", &[409], Later, "The channel account is paused."),
     ("check_failed", &[422], Later, "The messaging service rejected the account's settings, or could not be reached."),
     ("cluster_mismatch", &[409], No, "The node belongs to another cluster."),

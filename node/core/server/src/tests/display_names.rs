@@ -76,6 +76,7 @@ async fn an_invalid_display_name_is_refused() {
         let refused = rename(&rig, key, "Name").await;
         assert_eq!(refused.problem(), (422, "invalid_value"), "{key}");
         assert_eq!(refused.json["errors"][0]["pointer"], "/changes/0/name");
+        assert_eq!(refused.json["errors"][0]["code"], "invalid_value");
     }
     for text in [" ", "two\nlines"] {
         let refused = rename(&rig, "tag/vip", text).await;

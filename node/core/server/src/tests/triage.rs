@@ -39,6 +39,21 @@ async fn backlog_metrics_separate_unassigned_email_from_chats() {
 }
 
 #[tokio::test]
+async fn an_agent_who_lacks_the_channel_is_not_reported_as_busy() {
+    let rig = crate::tests::rig().await;
+    let settings = routing::settings::AgentSettings {
+        name: "bert".to_owned(),
+        capacity: routing::settings::Capacity::default(),
+        ..Default::default()
+    };
+    rig.run(OWN_TENANT, Command::PutAgent { agent: BERT, settings });
+    rig.post("/v1/me/sign-in", &agent("bert"), json!({})).await.ok();
+    let chat = rig.waiting_conversation().await;
+    let refused = patch(&rig, &chat, &supervisor(), json!({"assignee": BERT})).await;
+    assert_eq!(refused.problem(), (409, "channel_not_served"));
+}
+
+#[tokio::test]
 async fn members_triage_unassigned_email_but_not_chats() {
     let (rig, aiko, bert) = (crate::tests::rig().await, agent("aiko"), agent("bert"));
     let (id, chat) = (email(&rig, "eve").await, rig.waiting_conversation().await);

@@ -83,7 +83,7 @@ function Editor(props: { name: string; stored: Editable; language: string }) {
     mutationFn: (action: () => Promise<unknown>) => action(),
     onSuccess: () => void refreshSettings(),
     onError(error) {
-      if (!isConflict(error)) toast.error(saveError(error));
+      if (!isConflict(error)) toast.error(saveError(error, article));
     },
   });
 
@@ -220,7 +220,7 @@ function Editor(props: { name: string; stored: Editable; language: string }) {
       )}
       {!draft.hasConflict && Boolean(draft.error) && (
         <Banner tone="danger" title={t("knowledge.notSaved")}>
-          {saveError(draft.error)}
+          {saveError(draft.error, article)}
         </Banner>
       )}
       {refused === language && isIncomplete(language) && (

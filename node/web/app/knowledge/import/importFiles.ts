@@ -185,7 +185,7 @@ export async function importFiles(
   for (const [name, sources] of articles) {
     const translations = sources.map((source): Source & Outcome => ({ ...source, status: "failed", notes: [] }));
     await importArticle(name, translations).catch((error) => {
-      for (const { notes } of translations) notes.push(saveError(error));
+      for (const { notes } of translations) notes.push(saveError(error, sources));
     });
     for (const { path, status, name, notes } of translations)
       report({ path, status, name, notes: [...new Set(notes)] });

@@ -16,10 +16,10 @@ export interface AuditRecord extends Record<string, unknown> {
 
 /** Names the `by` of a record. */
 export function actorName(by: string | null, agentName: (id: string) => string): string {
-  if (by?.startsWith("agt_")) return agentName(by);
-  if (by === "a customer") return t("audit.by.customer");
-  const [, isApiKey, name] = /^admin (api_key:)?(.*)/.exec(by ?? "") ?? [];
-  if (!name) return t("audit.by.system");
+  if (!by) return t("audit.by.system");
+  if (by.startsWith("agt_")) return agentName(by);
+  const [, isApiKey, name] = /^admin (api_key:)?(.*)/.exec(by) ?? [];
+  if (name === undefined) return t("audit.by.customer");
   return isApiKey ? t("audit.by.key", { name }) : t("audit.by.operator", { name });
 }
 

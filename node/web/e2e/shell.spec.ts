@@ -1,29 +1,34 @@
 import { gzipSync } from "node:zlib";
+import { LANGUAGES } from "../scripts/catalogs";
 import { checkScreen, DESKTOP, expect, PHONE, test } from "./support";
 import { press, userMenu } from "./support/auth";
 
 const FIRST_LOAD_BUDGET_BYTES = 350_000;
 
-test("the first load of the inbox is at most 350 kB with gzip", { tag: "@smoke" }, async ({
-  workspace,
-  sue,
-  open,
-  page,
-}) => {
-  await workspace.email({ subject: "Broken teapot", text: "It arrived in pieces." });
-  const sizes: Promise<number>[] = [];
-  page.on("response", (response) => {
-    // Leaves out API calls, and the chunks that are cached in the background once the inbox is usable.
-    if (response.request().resourceType() === "fetch") return;
-    sizes.push(fetch(response.url()).then(async (copy) => gzipSync(await copy.arrayBuffer()).length));
+for (const language of LANGUAGES) {
+  test(`the first load of the inbox is at most 350 kB with gzip in ${language}`, { tag: "@smoke" }, async ({
+    workspace,
+    sue,
+    open,
+    page,
+  }) => {
+    await workspace.email({ subject: "Broken teapot", text: "It arrived in pieces." });
+    const sizes: Promise<number>[] = [];
+    page.on("response", (response) => {
+      // Leaves out API calls, and the chunks that are cached in the background once the inbox is usable.
+      if (response.request().resourceType() === "fetch") return;
+      sizes.push(fetch(response.url()).then(async (copy) => gzipSync(await copy.arrayBuffer()).length));
+    });
+    await page.addInitScript((tag) => localStorage.setItem("kaiwa:language", tag), language);
+    await open(sue, "/inbox/all", { page });
+    await expect(page.getByText("Broken teapot")).toBeVisible();
+    await expect(page.locator("html")).toHaveAttribute("lang", language);
+    await page.evaluate(() => document.fonts.ready);
+    const total = (await Promise.all(sizes)).reduce((sum, size) => sum + size);
+    console.log(`first load in ${language}: ${total} bytes in ${sizes.length} files`);
+    expect(total).toBeLessThanOrEqual(FIRST_LOAD_BUDGET_BYTES);
   });
-  await open(sue, "/inbox/all", { page });
-  await expect(page.getByText("Broken teapot")).toBeVisible();
-  await page.evaluate(() => document.fonts.ready);
-  const total = (await Promise.all(sizes)).reduce((sum, size) => sum + size);
-  console.log(`first load: ${total} bytes in ${sizes.length} files`);
-  expect(total).toBeLessThanOrEqual(FIRST_LOAD_BUDGET_BYTES);
-});
+}
 
 test("the gallery's components are accessible and work by keyboard", async ({ cluster, page }) => {
   await page.goto(`${cluster.running.url}/gallery`);

@@ -37,6 +37,7 @@ pub(crate) fn install(translations: Translations) {
         );
     }
     web::serve_translations(&as_json(&translations.app), &as_json(&translations.widget));
+    i18n::reasons::install(&web::catalogs(), &translations.app);
     i18n::install(translations.server);
 }
 

@@ -143,6 +143,9 @@ impl Member {
             let parts = [Some(number.as_str()), customer.as_deref(), view.subject()];
             context = Some(one_line(&Vec::from_iter(parts.into_iter().flatten()).join(" · ")));
             quoted = quote(state, tenant, item, view).await?;
+            if item.kind == Kind::DeliveryFailed {
+                quoted = quoted.map(|why| i18n::reasons::translate(language, &why));
+            }
             path = path_of(view);
         }
         let name = match item.by {

@@ -122,7 +122,7 @@ struct StaffNotificationList {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 struct ListParams {
-    /// The language of the titles, as a BCP 47 tag. Defaults to that of your preferences.
+    /// The language of the titles and of the reasons for failed deliveries, as a BCP 47 tag. Defaults to that of your preferences.
     language: Option<String>,
 }
 

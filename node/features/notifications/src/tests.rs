@@ -12,6 +12,7 @@ use engine::service::records::{Batch, KeyRange};
 use engine::watch::Watch;
 use protocol::access::Permission;
 use routing::command::{Command, PresenceChange};
+use routing::conversation::channels::{DeliveryStatus, SentMessage};
 use routing::ids::{AgentId, ConversationId, Millis};
 use runtime::clock::now_ms;
 use serde_json::{Value, json};
@@ -246,6 +247,36 @@ async fn an_unread_reply_moves_from_the_screen_to_push_to_email() {
     assert_eq!(json!([newest["push"], newest["email"]]), json!(["sent", "sent"]));
     let store = fixture.rig.state.records(OWN_TENANT);
     assert_eq!(store.keys(DUE, KeyRange::all()).await.unwrap(), []);
+}
+
+#[tokio::test]
+async fn the_reason_for_a_failed_delivery_is_in_the_language_of_the_member() {
+    let catalogs = [
+        (
+            "app/en/reasons.json",
+            r#"{"text.gone": "the mailbox no longer exists"}"#,
+        ),
+        ("app/ja/reasons.json", r#"{"text.gone": "メールボックスがありません"}"#),
+    ];
+    let catalogs = catalogs.map(|(path, json)| (path.to_owned(), json.to_owned()));
+    i18n::reasons::install(&BTreeMap::from(catalogs), &BTreeMap::new());
+    let (fixture, aiko) = (Fixture::new().await, agent("aiko"));
+    let (id, epoch) = fixture.rig.assigned_conversation().await;
+    let (path, reply) = (
+        format!("/v1/conversations/{id}/messages"),
+        json!({"body": {"text": "Hello"}, "epoch": epoch}),
+    );
+    let receipt = fixture.rig.post(&path, &aiko, reply).await.ok();
+    let sent = SentMessage::Entry {
+        conversation: id.parse().unwrap(),
+        seq: receipt["seq"].as_u64().unwrap(),
+    };
+    let status = DeliveryStatus::Missed("the mailbox no longer exists".to_owned());
+    fixture.rig.run(OWN_TENANT, Command::UpdateDelivery { sent, status });
+    assert_eq!(fixture.bell(&aiko).await[0]["text"], "the mailbox no longer exists");
+    let japanese = json!({"language": "ja"});
+    fixture.rig.call("PATCH", PREFERENCES, &aiko, japanese).await.ok();
+    assert_eq!(fixture.bell(&aiko).await[0]["text"], "メールボックスがありません");
 }
 
 #[tokio::test]

@@ -3,7 +3,8 @@
 //!
 //! Each language is one flat JSON file in `locales/`, named after its BCP 47 tag. Messages have `{placeholders}` but no
 //! plural forms. A message that a language lacks falls back to English. [`directory`] reads and validates the
-//! translations that an operator adds, including those of the web application and the widget.
+//! translations that an operator adds, including those of the web application and the widget. [`reasons`] translates
+//! sentences that are stored in English.
 //!
 //! # Examples
 //!
@@ -14,6 +15,7 @@
 
 pub mod directory;
 mod message;
+pub mod reasons;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -63,6 +65,10 @@ pub fn install(added: Languages) {
 /// Returns the tag of the closest catalog that has a message, and the message. Considers `language` and its other
 /// variants, but does not fall back to English.
 pub fn translation(language: &str, key: &str) -> Option<(String, String)> {
+    closest(&CURRENT.read(), language, key)
+}
+
+fn closest(languages: &Languages, language: &str, key: &str) -> Option<(String, String)> {
     let language = language.to_ascii_lowercase();
     let mut wanted: Vec<&str> = language.split(['-', '_']).collect();
     match wanted.as_slice() {
@@ -70,7 +76,6 @@ pub fn translation(language: &str, key: &str) -> Option<(String, String)> {
         ["zh", ..] => wanted.push("hans"),
         _ => {}
     }
-    let languages = CURRENT.read();
     let variants = languages
         .iter()
         .filter(|(tag, _)| tag.split('-').next() == wanted.first().copied());
@@ -96,7 +101,10 @@ pub fn text(language: &str, key: &str) -> String {
 
 /// Like [`text`], and replaces each `{name}` with its value. Braces in a value stay as they are.
 pub fn format(language: &str, key: &str, values: &[(&str, &str)]) -> String {
-    let message = text(language, key);
+    fill(&text(language, key), values)
+}
+
+fn fill(message: &str, values: &[(&str, &str)]) -> String {
     let mut pieces = message.split('{');
     let mut filled = pieces.next().unwrap_or_default().to_owned();
     for piece in pieces {

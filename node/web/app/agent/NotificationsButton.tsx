@@ -15,7 +15,7 @@ import {
 } from "lucide-react";
 import { useState } from "react";
 import { Button as Pressable } from "react-aria-components";
-import { serverText, t } from "@/i18n";
+import { t } from "@/i18n";
 import {
   Button,
   DialogTrigger,
@@ -92,7 +92,7 @@ function List({ close }: { close: () => void }) {
       },
     })),
     ...kept.map(({ id, kind, at_ms, title, context, text, path }) => ({
-      ...{ id, kind, at_ms, title, context, detail: text && kind === "delivery_failed" ? serverText(text) : text },
+      ...{ id, kind, at_ms, title, context, detail: text },
       isRead: !unread.some((other) => other.id === id),
       onPress() {
         markRead((other) => other.id === id);

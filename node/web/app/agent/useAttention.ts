@@ -3,7 +3,7 @@ import { useRouter } from "@tanstack/react-router";
 import { useEffect } from "react";
 import { customerName, getConversation, onFrame, readCursor, serverNow, useAgentState, useTranscripts } from "@/data";
 import { parseBody } from "@/data/body";
-import { serverText, t } from "@/i18n";
+import { t } from "@/i18n";
 import { setTitleBadge, toast } from "@/ui";
 import { notifyDesktop, playSound } from "./alerts";
 import { markNoticesRead, type Notice, noticeAdded, restoreNotices, useNotices } from "./notices";
@@ -68,8 +68,7 @@ function announceNotice({ id, kind, at_ms, title, detail, conversation }: Notice
 }
 
 function announceNotification(notification: StaffNotification, go: (path: string) => void): void {
-  const { id, kind, at_ms, title, context, path, conversation } = notification;
-  const text = kind === "delivery_failed" && notification.text ? serverText(notification.text) : notification.text;
+  const { id, kind, at_ms, title, context, text, path, conversation } = notification;
   if (serverNow() - at_ms > FRESH_MS) return;
   const run = () => {
     markRead((other) => other.id === id);

@@ -1,4 +1,4 @@
-import { isMessageKey, serverText, t, translateReason } from "@/i18n";
+import { isMessageKey, serverSentence, serverText, t, translateReason } from "@/i18n";
 import { nextStep } from "./help";
 
 /** Codes that mean the same to a user as another code. */
@@ -21,12 +21,13 @@ const ALIASES: Record<string, string> = {
  */
 export function errorMessage(error: unknown): string {
   if (!(error instanceof Object && "code" in error && typeof error.code === "string")) return t("errors.internal");
-  const detail = "detail" in error ? error.detail : "message" in error ? error.message : undefined;
+  const detail = String(("detail" in error ? error.detail : "message" in error ? error.message : undefined) ?? "");
   const key = `errors.${ALIASES[error.code] ?? error.code}`;
-  if (isMessageKey(key)) return t(key, { detail: serverText(String(detail)), next: nextStep() });
-  // Only other languages load these general sentences. They replace a description that has no translation.
-  const isMissing = "status" in error && error.status === 404;
-  const general = `reasons.code.${isMissing ? "not_found" : error.code}`;
-  if (isMessageKey(general) && (isMissing || !translateReason(String(detail)))) return t(general);
-  return detail ? t("errors.other", { detail: serverText(String(detail)) }) : t("errors.internal");
+  if (isMessageKey(key)) return t(key, { detail, reason: serverText(detail), next: nextStep() });
+  // Only other languages load these general sentences. They lead a description that has no translation.
+  if ("status" in error && error.status === 404 && isMessageKey("reasons.code.not_found"))
+    return t("reasons.code.not_found");
+  if (!detail) return t("errors.internal");
+  if (isMessageKey(`reasons.code.${error.code}`) && !translateReason(detail)) return serverSentence(detail, error.code);
+  return t("errors.other", { reason: serverText(detail) });
 }

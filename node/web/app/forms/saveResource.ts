@@ -49,7 +49,6 @@ export async function saveResource(
     for (const problem of error.errors) {
       const [, index, rest = ""] = /^\/changes\/(\d+)(.*)/.exec(problem.pointer) ?? [];
       problem.pointer = secretPointers[Number(index) - 1] ?? rest;
-      if (error.code === "secret_host_mismatch") problem.detail = t("settings.secret.otherHost");
     }
     throw error;
   }

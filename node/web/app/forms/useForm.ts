@@ -1,7 +1,7 @@
 import { useState } from "react";
 import { flushSync } from "react-dom";
 import { ApiError } from "@/data";
-import { serverSentence, t } from "@/i18n";
+import { type MessageKey, serverSentence, t } from "@/i18n";
 import { toast } from "@/ui";
 import { refreshSettings } from "./resources";
 import { createScope, type FieldProblem, type Scope } from "./scope";
@@ -36,13 +36,19 @@ export type FormState<Value> = Scope<Value> & FormStatus;
 
 export const isConflict = (error: unknown) => error instanceof ApiError && error.code === "stale_version";
 
-/** Returns the errors of a request's fields, worded as sentences. */
+const FIELD_MESSAGES: Partial<Record<string, MessageKey>> = {
+  missing_field: "settings.required",
+  secret_host_mismatch: "settings.secret.otherHost",
+};
+
+/** Returns the errors of a request's fields, worded as sentences. One without a code is the application's own. */
 export function fieldProblems(error: unknown): FieldProblem[] {
   if (!(error instanceof ApiError)) return [];
-  return error.errors.map(({ pointer, detail }) => ({
-    pointer,
-    detail: detail.startsWith("missing field") ? t("settings.required") : serverSentence(detail),
-  }));
+  return error.errors.map(({ pointer, code, detail }) => {
+    if (!code) return { pointer, detail };
+    const key = FIELD_MESSAGES[code];
+    return { pointer, detail: key ? t(key) : serverSentence(detail, code) };
+  });
 }
 
 /** Holds the unsaved edits of a value. It refuses to overwrite a change that arrived after the first edit. */

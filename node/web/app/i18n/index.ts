@@ -112,16 +112,22 @@ addAreas(first);
 
 const load = async (name: string) => addAreas((await lazy[name]?.())?.default);
 
-// Any screen can show one of the server's sentences, and English needs no translation.
-const [reasons] = language === "en" ? [] : await Promise.all([import("./reasons"), load("reasons")]).catch(() => []);
-let translator: ((text: string) => string | undefined) | undefined;
-let deferred: Promise<void> | undefined;
+/** Translates the server's sentences. It is missing in English, and until the first load is over. */
+let translator: ReturnType<typeof import("./reasons").createTranslator> | undefined;
+let deferred: Promise<unknown> | undefined;
+
+async function loadTranslator(): Promise<void> {
+  const [{ createTranslator }] = await Promise.all([import("./reasons"), load("reasons")]);
+  translator = createTranslator((key, values) => t(`reasons.${key}`, values));
+}
 
 /** Loads the messages that the first load omits. A build inserts a call before each `import()` of the first load. */
-export function loadDeferredMessages(): Promise<void> {
-  deferred ??= load("shared");
+export function loadDeferredMessages(): Promise<unknown> {
+  // A screen still works with the server's sentences in English.
+  deferred ??= Promise.all([load("shared"), language !== "en" && loadTranslator().catch(console.error)]);
   return deferred;
 }
+if (import.meta.env.DEV) await loadDeferredMessages();
 
 /** Loads one of the lazy areas. Await it along with the code that uses its messages. */
 export const loadCatalog = (area: LazyArea): Promise<void> => load(area);
@@ -158,20 +164,29 @@ export function t(key: MessageKey, values?: Record<string, PrimitiveType>): stri
 }
 
 /** Translates a sentence that the server wrote in English. Returns `undefined` in English, and for an unknown one. */
-export function translateReason(text: string): string | undefined {
-  translator ??= reasons?.createTranslator((key, values) => t(`reasons.${key}`, values));
-  return translator?.(text);
-}
+export const translateReason = (text: string): string | undefined => translator?.sentence(text);
 
-/** Returns the server's English text in the user's language. Unknown text, such as a provider's own, stays as it is. */
-export const serverText = (text: string): string => translateReason(text) ?? text;
+/** Returns a message's text, translated if it is a note that the server stores in place of an email. */
+export const serverNote = (text: string): string => translator?.note(text) ?? text;
+
+/**
+ * Returns the server's English text in the user's language, as a part of a longer message. Unknown text, such as a
+ * provider's own, is quoted and marked as the original.
+ */
+export const serverText = (text: string): string =>
+  translateReason(text) ?? (translator && text ? t("reasons.verbatim", { text }) : text);
 
 /** Like {@link serverText}, with quotation marks instead of backticks. */
 export const serverPhrase = (text: string): string => serverText(text).replace(/`([^`]*)`/g, "“$1”");
 
-/** Like {@link serverPhrase}, for text that stands alone. */
-export const serverSentence = (text: string): string =>
-  translateReason(text) ? serverPhrase(text) : serverPhrase(text).replace(/^./, (first) => first.toUpperCase());
+/** Like {@link serverPhrase}, for an error that stands alone. Unknown text follows a general sentence about `code`. */
+export function serverSentence(text: string, code = ""): string {
+  const phrase = serverPhrase(text);
+  if (!translator || !text) return phrase.replace(/^./, (first) => first.toUpperCase());
+  if (translateReason(text)) return phrase;
+  const key = `reasons.code.${code}`;
+  return t("reasons.explained", { summary: t(isMessageKey(key) ? key : "reasons.problem"), detail: phrase });
+}
 
 /** Returns a language's own name for itself. */
 export function nativeName(tag: string): string {

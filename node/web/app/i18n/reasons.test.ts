@@ -4,9 +4,12 @@ import { expect, test, vi } from "vitest";
 import english from "./en/reasons.json";
 
 vi.stubGlobal("localStorage", { getItem: () => "ja" });
-const { serverText, translateReason } = await import(".");
+const { serverNote, serverText, translateReason } = await import(".");
 
 const REPOSITORY = join(import.meta.dirname, "../../../..");
+const EXAMPLES: Record<string, string> = JSON.parse(
+  readFileSync(join(REPOSITORY, "node/libs/i18n/src/reasons.examples.json"), "utf8"),
+);
 
 /** Returns the Rust code in directories of the repository, without tests and comments, and with each string on one line. */
 function rustIn(...directories: string[]): string {
@@ -21,23 +24,23 @@ function rustIn(...directories: string[]): string {
     .replace(/\\\n\s*/g, "");
 }
 
-test.each([
-  ["the customer blocked the bot on Telegram", "お客様がTelegramでボットをブロックしました"],
-  ["the SMTP server deferred the email (451)", "SMTPサーバーがメールの受け付けを延期しました（451）"],
-  ["the string is 70 characters long: at most 64 are allowed", "70 文字入力されています。上限は 64 です"],
-  [
-    "the number 0 is out of range: expected an integer from 1 to 9",
-    "数値 0 は範囲外です。1〜9 の整数を入力してください",
-  ],
-  [
-    "the message stopped after part 2: Viber's rate limit was reached",
-    "2 通目で送信が止まりました：Viber の送信頻度の上限に達しました",
-  ],
-  ["the secret `messages` was not found", "シークレット「messages」が見つかりません"],
-  ["the number belongs to nobody", "the number belongs to nobody"],
-  ["550 5.1.1 user unknown", "550 5.1.1 user unknown"],
-])("%s", (text, expected) => {
+/** Fills in the placeholders of a Rust format string. */
+const sample = (text: string) =>
+  text.replace(/\{\{|\}\}|\{[\w:.?#]*\}/g, (part) => (/^(.)\1$/.test(part) ? (part[0] ?? "") : "7"));
+
+test.each(Object.entries(EXAMPLES))("%s", (text, expected) => {
   expect(serverText(text)).toBe(expected);
+});
+
+test("matching ends for a text that nests patterns", () => {
+  expect(translateReason("queue ".repeat(99))).toBeUndefined();
+});
+
+test("the server's note in place of an email is translated, and a customer's text is not", () => {
+  expect(
+    serverNote("This email was not imported: the sender is blocked. It is flagged in the mailbox a@b.jp."),
+  ).toMatch(/^このメールは取り込まれませんでした：[^a-z]+ a@b\.jp [^a-z]+$/);
+  expect(serverNote("the sender is blocked")).toBe("the sender is blocked");
 });
 
 test("the server still writes every sentence of the catalog", () => {
@@ -45,7 +48,7 @@ test("the server still writes every sentence of the catalog", () => {
   // A sentence that the server assembles is found by its phrases.
   const isWritten = (message: string) =>
     message.split(/\{\w+\}| (?:is|are) waiting/).every((piece) => code.includes(piece.trim()));
-  const stale = Object.entries(english).filter(([key, message]) => key.startsWith("text.") && !isWritten(message));
+  const stale = Object.entries(english).filter(([key, message]) => /^(text|note)\./.test(key) && !isWritten(message));
   expect(stale).toEqual([]);
 });
 
@@ -57,7 +60,21 @@ test("the catalog has every sentence of the validation of settings and of the ro
   // A sentence has an article, a preposition or a verb. A list of names does not.
   const sentences = strings.filter((text) => /^[\w`].* (an?|the|of|in|is|be|must|has) /.test(text));
   expect(sentences.length).toBeGreaterThan(150);
-  const sample = (text: string) =>
-    text.replace(/\{\{|\}\}|\{[\w:.?]*\}/g, (part) => (/^(.)\1$/.test(part) ? (part[0] ?? "") : "7"));
   expect(sentences.filter((text) => !translateReason(sample(text)))).toEqual([]);
+});
+
+test("the catalog has the sentences with which a delivery fails", () => {
+  const code = rustIn("node/features/channels", "node/libs/messaging");
+  const found = [...code.matchAll(/\b(?:Rejected|Retry|Failed|Missed)\(\s*(?:format!\(\s*)?"([^"]* [a-z]+ [^"]*)"/g)];
+  expect(found.length).toBeGreaterThan(10);
+  expect(found.map(([, text = ""]) => text).filter((text) => !translateReason(sample(text)))).toEqual([]);
+});
+
+test("the catalog has the subjects of the routing checks", () => {
+  const subjects = [
+    "routing",
+    "fallback",
+    ...["calendar", "queue", "agent", "rule", "channel"].map((kind) => `${kind} \`a\``),
+  ];
+  expect(subjects.filter((text) => !translateReason(text))).toEqual([]);
 });

@@ -2,7 +2,7 @@ import { useMutation, useQuery } from "@tanstack/react-query";
 import { Send } from "lucide-react";
 import { api, errorMessage, keys, unwrap } from "@/data";
 import { Hint, inWorkspace, refreshSettings, useCanWrite } from "@/forms";
-import { serverText, t } from "@/i18n";
+import { serverSentence, t } from "@/i18n";
 import { Badge, Banner, Button, Card, formatDateTime, Properties, Property, RelativeTime } from "@/ui";
 
 const POLL_MS = 15_000;
@@ -66,7 +66,7 @@ export function Delivery({ name, isDirty }: { name: string; isDirty: boolean }) 
       {send.error && <Banner tone="danger">{errorMessage(send.error)}</Banner>}
       {outcome && (
         <Banner tone={TONES[outcome.status]} title={t(`reports.delivery.${outcome.status}`)}>
-          {outcome.error ? serverText(outcome.error) : t("reports.sendNow.done")}
+          {outcome.error ? serverSentence(outcome.error) : t("reports.sendNow.done")}
         </Banner>
       )}
     </Card>

@@ -1,7 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useState } from "react";
 import { Advanced, FieldRow, OAuthClientFields, ResourceField, SchemaForm, type Scope, SecretField } from "@/forms";
-import { serverText, t } from "@/i18n";
+import { serverSentence, t } from "@/i18n";
 import { Card, Radio, RadioGroup, Select, TextField } from "@/ui";
 import { type Tool, toolFromOffer, useMcpTools } from "./queries";
 import { toExpression, toTemplate } from "./urlTemplate";
@@ -98,7 +98,7 @@ function McpFields({ form }: { form: Scope<Tool> }) {
       />
       <Select
         label={t("ai.tool")}
-        description={error ? serverText(error.message) : undefined}
+        description={error ? serverSentence(error.message) : undefined}
         items={[...names].map((id) => ({ id, label: id }))}
         {...form.at("mcp").field("tool")}
         onChange={(name) => {

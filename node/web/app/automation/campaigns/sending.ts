@@ -2,7 +2,7 @@ import type { Schemas } from "@kaiwa/sdk";
 import { useEffect, useRef, useState } from "react";
 import { ApiError, api, errorMessage, unwrap } from "@/data";
 import { inWorkspace } from "@/forms";
-import { isMessageKey, t } from "@/i18n";
+import { isMessageKey, serverSentence, t } from "@/i18n";
 import type { Row } from "./recipients";
 
 export const postMessage = (campaign: string, body: Schemas["CampaignRecipient"]) =>
@@ -14,7 +14,9 @@ const codeOf = (error: unknown) => (error instanceof ApiError ? error.code : "")
 export function refusalOf(error: unknown): string {
   const key = `outbound.refused.${codeOf(error)}`;
   if (isMessageKey(key)) return t(key);
-  return error instanceof ApiError && error.code === "invalid_value" ? error.message : errorMessage(error);
+  return error instanceof ApiError && error.code === "invalid_value"
+    ? serverSentence(error.message, error.code)
+    : errorMessage(error);
 }
 
 export interface Result {

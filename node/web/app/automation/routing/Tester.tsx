@@ -16,7 +16,7 @@ import {
   ListField,
   TagsField,
 } from "@/forms";
-import { serverSentence, serverText, t } from "@/i18n";
+import { serverText, t } from "@/i18n";
 import { nameOf, type Policy, usePolicyDraft } from "@/settings/policy";
 import styles from "@/settings/policy/Policy.module.css";
 import { TENANT } from "@/settings/policy/queries";
@@ -111,9 +111,7 @@ export function Tester() {
       </Form>
       <div aria-live="polite" className={styles.stack}>
         {isCurrent && test.error && (
-          <Banner tone="danger">
-            {fieldProblems(test.error)[0]?.detail ?? serverSentence(errorMessage(test.error))}
-          </Banner>
+          <Banner tone="danger">{fieldProblems(test.error)[0]?.detail ?? errorMessage(test.error)}</Banner>
         )}
         {isCurrent && test.data && <Outcome result={test.data} policy={policy} />}
       </div>

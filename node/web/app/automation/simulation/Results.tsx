@@ -15,9 +15,10 @@ export function Results({ result: { recorded, runs } }: { result: Schemas["Repla
   const names = [t("policy.simulation.first"), t("policy.simulation.second")] as const;
   const queues = Object.keys({ ...first.queues, ...second.queues }).sort();
   const notes = runs.flatMap(({ notes, beyond_known_patience: count }, index) =>
-    [...notes.slice(0, 5).map(serverSentence), ...(count ? [t("policy.simulation.patience", { count })] : [])].map(
-      (note) => `${names[index]}: ${note}`,
-    ),
+    [
+      ...notes.slice(0, 5).map((note) => serverSentence(note)),
+      ...(count ? [t("policy.simulation.patience", { count })] : []),
+    ].map((note) => `${names[index]}: ${note}`),
   );
   const waits = (run: Schemas["ReplayRun"]) => PERCENTILES.map((_, index) => run.waits_ms[index] ?? null);
   return (

@@ -101,9 +101,16 @@ function previewText(text: string): string {
   return mark ? [t("inbox.row.content", { kind }), text.slice(mark.length)].filter(Boolean).join(" · ") : text;
 }
 
+/** The reasons for which the server stores an English note instead of the email's text. */
+const UNIMPORTED = ["unparseable", "too_large", "blocked", "rejected"];
+
 export function Preview({ conversation }: { conversation: Conversation }) {
   const hasDraft = useHasDraft(conversation.conversation);
-  const { preview } = conversation;
+  const { preview, quarantine } = conversation;
+  const text =
+    quarantine && UNIMPORTED.includes(quarantine) && preview?.from === "customer"
+      ? t("conversation.quarantine.reason", { reason: quarantine })
+      : previewText(describePreview(preview) ?? "");
   return (
     <>
       {hasDraft && <span className={styles.draft}>{t("inbox.row.draft")}</span>}
@@ -111,7 +118,7 @@ export function Preview({ conversation }: { conversation: Conversation }) {
       {preview?.from === "note" && (
         <Lock size={12} role="img" aria-label={t("inbox.row.note")} className={styles.note} />
       )}
-      <span className={clsx("truncate", styles.grow)}>{previewText(describePreview(preview) ?? "")}</span>
+      <span className={clsx("truncate", styles.grow)}>{text}</span>
     </>
   );
 }

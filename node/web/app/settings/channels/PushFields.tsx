@@ -1,5 +1,5 @@
 import { Advanced, type EditorProps, SchemaForm, SecretField } from "@/forms";
-import { serverText, t } from "@/i18n";
+import { serverSentence, t } from "@/i18n";
 import { Banner, Card, Checkbox } from "@/ui";
 import { useDeliveryStatus } from "../delivery/Delivery";
 
@@ -20,7 +20,7 @@ export function PushFields({ form, nameField, saved }: EditorProps<"channel">) {
   const [fcm, apns] = [push.at("fcm"), push.at("apns")];
   const problems = useDeliveryStatus({ source: "channels", name: saved?.name ?? "" }).data?.health?.problems;
   const problem = (code: string) => {
-    const detail = serverText(problems?.find((one) => one.code === code)?.detail ?? "");
+    const detail = serverSentence(problems?.find((one) => one.code === code)?.detail ?? "");
     return detail && <Banner tone="danger">{detail}</Banner>;
   };
   return (

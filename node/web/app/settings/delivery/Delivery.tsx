@@ -2,7 +2,7 @@ import type { Schemas } from "@kaiwa/sdk";
 import { queryOptions, useMutation, useQuery } from "@tanstack/react-query";
 import { api, apiFetch, errorMessage, getSession, keys, unwrap, useCan } from "@/data";
 import { Actions, Loaded, refreshSettings } from "@/forms";
-import { serverText, t } from "@/i18n";
+import { serverSentence, serverText, t } from "@/i18n";
 import { Badge, Banner, Button, Card, formatDateTime, formatNumber, Properties, Property, toast } from "@/ui";
 
 /** Something that delivers events or messages to another system. */
@@ -66,7 +66,7 @@ export function DeliveryCard(sender: Sender) {
       <Loaded query={query}>
         {(status) => (
           <>
-            {status.answer && <Banner tone="danger">{serverText(status.answer)}</Banner>}
+            {status.answer && <Banner tone="danger">{serverSentence(status.answer)}</Banner>}
             {status.warnings?.map(({ message }) => (
               <Banner key={message} tone="warning">
                 {serverText(message).replaceAll("`", "")}

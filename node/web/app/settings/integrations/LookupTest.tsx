@@ -2,7 +2,7 @@ import { useMutation } from "@tanstack/react-query";
 import { useState } from "react";
 import { ApiError, api, errorMessage, findConversation, unwrap } from "@/data";
 import { Actions, Hint, NumberField } from "@/forms";
-import { t } from "@/i18n";
+import { serverSentence, t } from "@/i18n";
 import { Banner, Button, Card, Form } from "@/ui";
 
 /** Runs the saved lookup for the customer of a conversation. */
@@ -30,7 +30,7 @@ export function LookupTest({ name }: { name: string }) {
           </Button>
         </Actions>
       </Form>
-      {error && <Banner tone="danger">{hasDetail ? error.message : errorMessage(error)}</Banner>}
+      {error && <Banner tone="danger">{hasDetail ? serverSentence(error.message) : errorMessage(error)}</Banner>}
       {data && <Banner tone="success">{t("outbound.test.found", { count: data.cards.length })}</Banner>}
       {[...(data?.cards ?? []).entries()].map(([index, { title, text }]) => (
         <div key={index}>

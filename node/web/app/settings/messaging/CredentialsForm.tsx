@@ -35,7 +35,7 @@ export function CredentialsForm({ service, saved, onSave, fields, advancedFields
     if (failure?.code === "secret_required") return t("messaging.secretRequired");
     return failure?.code === "missing_field"
       ? t("settings.required")
-      : serverSentence(problem.detail.replace(`\`${key}\` is invalid: `, ""));
+      : serverSentence(problem.detail.replace(`\`${key}\` is invalid: `, ""), problem.code);
   }
   useEffect(() => {
     const input = failure && root.current?.querySelector<HTMLElement>("[aria-invalid=true]");
@@ -83,7 +83,7 @@ export function CredentialsForm({ service, saved, onSave, fields, advancedFields
         {submit.error && !asked.some(({ key }) => errorOf(key)) && (
           <Banner tone="danger" title={t("messaging.checkFailed", { service: service.title })}>
             {failure && ["check_failed", "already_exists"].includes(failure.code)
-              ? serverSentence(failure.errors[0]?.detail ?? failure.message)
+              ? serverSentence(failure.errors[0]?.detail ?? failure.message, failure.code)
               : errorMessage(submit.error)}
           </Banner>
         )}

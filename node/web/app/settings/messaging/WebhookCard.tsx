@@ -1,7 +1,7 @@
 import { useMutation } from "@tanstack/react-query";
 import { CircleCheck } from "lucide-react";
 import { Actions, FieldGroup, Hint, LocalAddressNotice, useAction, useCanWrite } from "@/forms";
-import { serverSentence, t } from "@/i18n";
+import { t } from "@/i18n";
 import { Badge, Banner, Button, Card, formatDateTime } from "@/ui";
 import styles from "../email/Mailboxes.module.css";
 import { fieldLabel, serviceText } from "./labels";
@@ -99,7 +99,7 @@ export function WebhookCard({ service, account, url, isSetup }: WebhookProps & {
     >
       {failure && (
         <Banner tone="danger" title={t("messaging.webhook.failed", { service: service.title })}>
-          <p>{serverSentence(failure)}</p>
+          <p>{failure}</p>
         </Banner>
       )}
       {!registeredAt && service.id !== "kannel" && <LocalAddressNotice url={url} />}

@@ -3,6 +3,7 @@ import { useQuery } from "@tanstack/react-query";
 import { create } from "zustand";
 import { ApiError, api, errorMessage, keys, queryClient, refresh, unwrap } from "@/data";
 import { inWorkspace } from "@/forms";
+import { serverSentence } from "@/i18n";
 
 export type Service = Schemas["MessagingService"];
 export type Account = Schemas["MessagingAccount"];
@@ -80,7 +81,7 @@ export async function registerWebhook(name: string): Promise<void> {
     await reload(name);
   } catch (error) {
     const isRefusal = error instanceof ApiError && error.code === "registration_failed";
-    remember(name, { registrationError: isRefusal ? error.message : errorMessage(error) });
+    remember(name, { registrationError: isRefusal ? serverSentence(error.message, error.code) : errorMessage(error) });
   }
 }
 

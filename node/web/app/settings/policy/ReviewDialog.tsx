@@ -117,7 +117,7 @@ export function ReviewDialog({
       {error && (
         <div ref={(element) => void element?.scrollIntoView({ block: "nearest" })}>
           <Banner tone="danger">
-            {serverSentence(isRefused ? error.message : errorMessage(error)).replace(
+            {(isRefused ? serverSentence(error.message, error.code) : errorMessage(error)).replace(
               /que_\w+/g,
               (id) => `“${base.queues[id]?.name ?? id}”`,
             )}

@@ -44,7 +44,7 @@ function Failure({ code, detail, conflicts, onDismiss }: NonNullable<Job["error"
   const groups = Map.groupBy(conflicts, ({ rules }) => list.format(rules.map((rule) => t(`planning.rule.${rule}`))));
   return (
     <Banner tone="danger" title={t(`planning.failed.${remedy ?? "other"}`)} onDismiss={onDismiss}>
-      {!conflicts.length && <p>{serverSentence(detail)}</p>}
+      {!conflicts.length && <p>{serverSentence(detail, code)}</p>}
       {[...groups].map(([rules, members]) => (
         <p key={rules}>
           {t("planning.conflict", { rules, agents: list.format(members.map(({ agent }) => agentName(agent))) })}

@@ -2,7 +2,7 @@ import { Lock, ShieldAlert } from "lucide-react";
 import { type ReactNode, useCallback, useMemo, useState } from "react";
 import { VerificationMark } from "@/contacts/VerificationMark";
 import { serverNow, useConversation } from "@/data";
-import { isMessageKey, t } from "@/i18n";
+import { isMessageKey, serverNote, t } from "@/i18n";
 import { Avatar, Badge, Banner, Button, PrintNote, useNow, usePrintJob } from "@/ui";
 import { quoteMatters } from "../quotes";
 import { authorOf, fileEntryOf, type Tone } from "../rows";
@@ -98,7 +98,7 @@ export function EmailCard({ row: received, tone, name, time, receipt, translates
 
   const stored = "body" in entry.content ? entry.content.body : undefined;
   const fullText = (email.truncated && content.data?.text) || stored?.text || "";
-  const text = fullText === NO_TEXT ? "" : fullText;
+  const text = fullText === NO_TEXT ? "" : serverNote(fullText);
   const isPlain = prefersPlain ?? translates;
   const isRelayed = email.on_behalf_of && email.on_behalf_of.reason !== "list";
   const foldsQuotes = useMemo(() => !isRelayed && !quoteMatters(email.subject, text), [isRelayed, email.subject, text]);

@@ -2,7 +2,7 @@ import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { useDebounced } from "@/conversation/useDebounced";
 import { api, unwrap } from "@/data";
 import { type FieldProblem, inWorkspace, languageName, useResourceList } from "@/forms";
-import { isMessageKey, serverText, t } from "@/i18n";
+import { isMessageKey, serverSentence, serverText, t } from "@/i18n";
 import { parseText, placeholdersOf } from "../flow/expressions";
 import { outputLabel, term } from "../flow/labels";
 import {
@@ -97,7 +97,7 @@ async function validate(flow: Flow, signal: AbortSignal): Promise<Problem[]> {
     if (code === "unknown_step" || code === "missing_message" || pointer === "/steps") return [];
     if (unfinishedPointers.includes(pointer)) return [];
     const key = `bots.problem.${code}`;
-    const text = isMessageKey(key) ? term(key, flow.voice, { detail: serverText(detail) }) : serverText(detail);
+    const text = isMessageKey(key) ? term(key, flow.voice, { detail: serverText(detail) }) : serverSentence(detail);
     return { ...locate(flow, { pointer: `/flow${pointer}`, detail: text }), isWarning: severity === "warning" };
   });
 }

@@ -3,7 +3,7 @@ import { useMutation } from "@tanstack/react-query";
 import { useState } from "react";
 import { api, unwrap, useNames } from "@/data";
 import { inWorkspace } from "@/forms";
-import { isMessageKey, serverText, t } from "@/i18n";
+import { isMessageKey, serverSentence, t } from "@/i18n";
 import { formatDuration } from "@/ui";
 import type { Sender } from "../Bubble";
 import { type Flow, toResource } from "../flow/model";
@@ -60,7 +60,7 @@ export function useTestCall(flow: Flow, options: Pick<Request, "closed" | "langu
       note(last.message && t("ivr.preview.message", { text: last.message }));
       const prompts = last.prompts.map(entryOf);
       log.push(...prompts);
-      note(last.error && serverText(last.error));
+      note(last.error && serverSentence(last.error));
       const outcome = `ivr.preview.${last.then}`;
       if (isMessageKey(outcome))
         note([t(outcome), last.then !== "end" && last.queue && queueName(last.queue)].filter(Boolean).join(" · "));

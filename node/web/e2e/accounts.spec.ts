@@ -41,7 +41,11 @@ test("from the first-run link to an invited agent with a passkey", async ({ firs
     const second = await readSecret(page, "API key");
     await readReport(second);
     await expect(readReport(first)).rejects.toThrow("api_key_invalid");
-    await fromMenu(page, "Actions for reports", "Revoke");
+    await fromMenu(page, "Actions for reports", "Rename");
+    await dialog.getByLabel("Name", { exact: true }).fill("Weekly numbers");
+    await press(dialog, "Rename");
+    await readReport(second);
+    await fromMenu(page, "Actions for Weekly numbers", "Revoke");
     await press(page, "Revoke");
     await expect(page.getByText("Key revoked")).toBeVisible();
     await expect(readReport(second)).rejects.toThrow("api_key_invalid");
@@ -110,7 +114,9 @@ test("from the first-run link to an invited agent with a passkey", async ({ firs
     await expect(owner.getByRole("menu")).not.toContainText("連携を解除");
 
     await page.goto("/account");
-    await press(page, "Remove Laptop");
+    await press(page, "Rename Laptop");
+    await submit(page, { name: "Work laptop" });
+    await press(page, "Remove Work laptop");
     await press(dialog, "Remove");
     await expect(page.getByText("The passkey was removed")).toBeVisible();
 

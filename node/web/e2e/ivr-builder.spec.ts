@@ -221,11 +221,14 @@ test("a recording is checked, recorded, replaced and deleted", async ({ workspac
   await button("Play welcome").click();
   await hears(700);
   await checkScreen(page, "ivr-recordings");
-  await fromMenu(page, "Actions for welcome", "Delete");
+  await fromMenu(page, "Actions for welcome", "Rename");
+  await field("Name").fill("ご挨拶");
+  await button("Rename").click();
+  await fromMenu(page, "Actions for ご挨拶", "Delete");
   await expect(button("Delete")).toBeDisabled();
   await workspace.admin.delete("/resources/flow/Menu");
   await page.reload();
-  await fromMenu(page, "Actions for welcome", "Delete");
+  await fromMenu(page, "Actions for ご挨拶", "Delete");
   await button("Delete").click();
   await expect.poll(() => workspace.admin.get("/ivr-recordings")).toEqual({ recordings: [] });
 });

@@ -8,11 +8,11 @@ use axum::extract::State;
 use engine::executor::list_resources;
 use engine::http::caller::Administrator;
 use engine::http::input::PathParams;
-use engine::service::workspace;
+use engine::service::{display_names, workspace};
 use engine::{AppState, Reply, query, routes};
 use policy::resources::{
-    AiAgent, AiTool, AutomationAction, AutomationRule, Campaign, ChannelAccount, Flow, Resource, Survey, Translations,
-    Widget,
+    AiAgent, AiTool, AutomationAction, AutomationRule, Bot, Campaign, ChannelAccount, Flow, Resource, Survey,
+    Translations, Widget,
 };
 use routing::ids::TenantId;
 use routing::settings::QueueSettings;
@@ -42,6 +42,8 @@ struct TranslatableSetting {
     kind: String,
     /// The queue's ID, or the resource's name.
     name: String,
+    /// What people call it: a queue's name, a rule's title, a mailbox's address or a display name. `null` if it has none.
+    title: Option<String>,
     /// The distinct texts. There is at least one.
     texts: Vec<TranslatableText>,
 }
@@ -169,10 +171,11 @@ impl Collector<'_> {
     }
 
     /// Returns what was collected since the last call, as the texts of one setting.
-    fn take(&mut self, kind: &str, name: &str) -> Option<TranslatableSetting> {
+    fn take(&mut self, kind: &str, name: &str, title: Option<&String>) -> Option<TranslatableSetting> {
         (!self.texts.is_empty()).then(|| TranslatableSetting {
             kind: kind.to_owned(),
             name: name.to_owned(),
+            title: title.filter(|title| !title.is_empty()).cloned(),
             texts: std::mem::take(&mut self.texts),
         })
     }
@@ -212,44 +215,50 @@ async fn list_translatable_texts(
         texts: Vec::new(),
     };
     let mut settings = Vec::new();
+    let names = display_names::all(&state, tenant).await?;
+    let shown = |kind: &str, name: &str| names.get(kind)?.get(name);
     for (name, widget) in all::<Widget>(&state, tenant).await? {
         collector.widget(&widget);
-        settings.extend(collector.take(Widget::KIND, &name));
+        settings.extend(collector.take(Widget::KIND, &name, shown(Widget::KIND, &name)));
     }
     for queue in state.query(tenant, query::Queues).await? {
         if scope.contains(queue.queue) {
             collector.queue(&queue.settings);
-            settings.extend(collector.take("queue", &queue.queue.to_string()));
+            settings.extend(collector.take("queue", &queue.queue.to_string(), Some(&queue.settings.name)));
         }
     }
     for (name, rule) in all::<AutomationRule>(&state, tenant).await? {
         collector.rule(&rule);
-        settings.extend(collector.take(AutomationRule::KIND, &name));
+        settings.extend(collector.take(AutomationRule::KIND, &name, Some(&rule.title)));
     }
+    let bots = all::<Bot>(&state, tenant).await?;
     for (name, flow) in all::<Flow>(&state, tenant).await? {
         collector.flow(&flow);
-        settings.extend(collector.take(Flow::KIND, &name));
+        // A flow is shown as the bot that follows it.
+        let follower = bots.iter().find(|(_, bot)| bot.flow.as_ref() == Some(&name));
+        let bot = follower.map_or(&name, |(bot, _)| bot);
+        settings.extend(collector.take(Flow::KIND, &name, shown(Bot::KIND, bot).or(Some(bot))));
     }
     for (name, agent) in all::<AiAgent>(&state, tenant).await? {
         collector.by_language(&agent.greeting);
         collector.by_language(&agent.handoff_message);
-        settings.extend(collector.take(AiAgent::KIND, &name));
+        settings.extend(collector.take(AiAgent::KIND, &name, shown(Bot::KIND, &name)));
     }
     for (name, tool) in all::<AiTool>(&state, tenant).await? {
         collector.by_language(&tool.confirmation);
-        settings.extend(collector.take(AiTool::KIND, &name));
+        settings.extend(collector.take(AiTool::KIND, &name, shown(AiTool::KIND, &name)));
     }
     let campaigns = all::<Campaign>(&state, tenant).await?;
     for (name, survey) in all::<Survey>(&state, tenant).await? {
         collector.survey(&survey, &campaigns);
-        settings.extend(collector.take(Survey::KIND, &name));
+        settings.extend(collector.take(Survey::KIND, &name, shown(Survey::KIND, &name)));
     }
     let accounts = crate::accounts(&state, tenant).await?;
     let follows_up = continuity_account(&accounts, workspace::is_new(&state, tenant).await?);
     for (name, account) in &accounts {
         if let Some(email) = account.email.as_ref().filter(|_| follows_up == Some(name.as_str())) {
             collector.plain(&email.signature);
-            settings.extend(collector.take(ChannelAccount::KIND, name));
+            settings.extend(collector.take(ChannelAccount::KIND, name, Some(&email.address)));
         }
     }
     Ok(axum::Json(TranslatableTexts { settings }))

@@ -107,7 +107,8 @@ pub struct IssuedApiKey {
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CreateApiKeyRequest {
-    /// A unique name, which identifies the key in transcripts and the audit log.
+    /// A unique, permanent name, which identifies the key in transcripts and the audit log. The `display_name` resource
+    /// `api_key/NAME` changes what people see.
     #[schema(min_length = 1, max_length = 64, example = "crm-sync")]
     pub name: String,
     /// What the key may do. The caller must have each of these permissions.

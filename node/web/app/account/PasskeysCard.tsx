@@ -1,12 +1,26 @@
 import type { Schemas } from "@kaiwa/sdk";
-import { KeyRound } from "lucide-react";
+import { KeyRound, Pencil } from "lucide-react";
 import { RequiredField } from "@/auth/fields";
 import { createPasskey, supportsPasskeys } from "@/auth/webauthn";
 import { api, unwrap } from "@/data";
 import { t } from "@/i18n";
-import { Banner, Button, Card, formatDateTime } from "@/ui";
+import { Banner, Button, Card, formatDateTime, IconButton } from "@/ui";
 import styles from "./AccountPage.module.css";
 import { useSteps } from "./useSteps";
+
+function NameField({ defaultValue }: { defaultValue?: string }) {
+  return (
+    <RequiredField
+      label={t("account.passkeyName")}
+      description={t("account.passkeyNameHint")}
+      name="name"
+      defaultValue={defaultValue}
+      maxLength={64}
+      autoComplete="off"
+      autoFocus
+    />
+  );
+}
 
 export function PasskeysCard({ account }: { account: Schemas["OwnAccount"] }) {
   const steps = useSteps();
@@ -17,16 +31,7 @@ export function PasskeysCard({ account }: { account: Schemas["OwnAccount"] }) {
       const { token, options } = await unwrap(api.POST("/v1/me/passkeys/options", { body }));
       steps.show({
         title: t("account.addPasskey"),
-        content: (
-          <RequiredField
-            label={t("account.passkeyName")}
-            description={t("account.passkeyNameHint")}
-            name="name"
-            maxLength={64}
-            autoComplete="off"
-            autoFocus
-          />
-        ),
+        content: <NameField />,
         submitLabel: t("account.createPasskey"),
         messages: { passkey_rejected: "account.passkeyRejected" },
         async onSubmit(field) {
@@ -35,6 +40,18 @@ export function PasskeysCard({ account }: { account: Schemas["OwnAccount"] }) {
           steps.finish(t("account.passkeyAdded"));
         },
       });
+    });
+
+  const rename = (passkey: string, current: string) =>
+    steps.show({
+      title: t("settings.rename.title", { name: current }),
+      content: <NameField defaultValue={current} />,
+      submitLabel: t("settings.rename"),
+      async onSubmit(field) {
+        const request = { params: { path: { passkey } }, body: { name: field("name") } };
+        const { name } = await unwrap(api.PATCH("/v1/me/passkeys/{passkey}", request));
+        steps.finish(t("settings.renamed", { name }));
+      },
     });
 
   const remove = (passkey: string, name: string) =>
@@ -75,6 +92,12 @@ export function PasskeysCard({ account }: { account: Schemas["OwnAccount"] }) {
                   })}
                 </p>
               </div>
+              <IconButton
+                size="sm"
+                icon={Pencil}
+                label={t("account.renamePasskey", { name })}
+                onPress={() => rename(id, name)}
+              />
               <Button size="sm" aria-label={t("ui.remove", { name })} onPress={() => remove(id, name)}>
                 {t("common.remove")}
               </Button>

@@ -6,6 +6,7 @@ const BUILT_IN: Partial<Record<string, string>> = {
   channel: "ui.channel",
   customer_field: "contacts.field",
   role: "people.role",
+  widget: "ui.widget",
 };
 
 /** A flow or an AI agent is shown as the bot that has its name. */
@@ -15,8 +16,8 @@ export const namingKind = (kind: string) => (kind === "flow" || kind === "ai_age
 export function defaultName(kind: string, name: string): string {
   const key = `${BUILT_IN[kind]}.${name.toLowerCase()}`;
   if (isMessageKey(key)) return t(key);
-  // Customers see a bot's name as it is.
-  if (namingKind(kind) === "bot") return name;
+  // Customers see a bot's name as it is, and the audit log has that of a key or a recording.
+  if (["bot", "api_key", "ivr_recording"].includes(namingKind(kind))) return name;
   const code = /^lang(?:uage)?[._:-]([a-z]{2,3}(?:-[A-Z]{2})?)$/.exec(name)?.[1];
   if (code) return new Intl.DisplayNames(locale, { type: "language" }).of(code) ?? name;
   // People write tags and shortcuts in lowercase on purpose.

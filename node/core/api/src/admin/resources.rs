@@ -471,7 +471,7 @@ pub async fn remove(
     params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = ReceiptBody)),
     extensions(
-        ("x-permission" = json!("data:erase | content:write | settings:write | members:write | blocklist:write | quality:manage")),
+        ("x-permission" = json!("data:erase | content:write | settings:write | members:write | blocklist:write | quality:manage | security:write")),
         ("x-audit" = json!("always: change_resources"))
     )
 )]

@@ -7,7 +7,13 @@ use utoipa::ToSchema;
 use super::{Kind, Resource, ResourceScope, StaffFields};
 
 /// The targets that are not resources.
-const OTHER_KINDS: [&str; 3] = ["skill", "sla", DisplayName::WORKSPACE_KIND];
+const OTHER_KINDS: [&str; 5] = [
+    DisplayName::API_KEY_KIND,
+    "ivr_recording",
+    "skill",
+    "sla",
+    DisplayName::WORKSPACE_KIND,
+];
 
 /// The kinds that have a `title` of their own, or whose name is not shown.
 const EXCLUDED_KINDS: [&str; 16] = [
@@ -46,6 +52,8 @@ pub struct DisplayName {
 }
 
 impl DisplayName {
+    /// The kind under which the display name of an API key is stored, with the key's name.
+    pub const API_KEY_KIND: &'static str = "api_key";
     /// The kind under which the workspace's own display name is stored.
     pub const WORKSPACE_KIND: &'static str = "workspace";
     /// The name under which the workspace's own display name is stored.
@@ -87,6 +95,9 @@ impl DisplayName {
 
     /// Returns the permission that renaming `target` requires.
     pub fn permission_for(target: &ResourceId) -> Permission {
+        if target.kind == Self::API_KEY_KIND {
+            return Permission::SecurityWrite;
+        }
         Kind::named(&target.kind).map_or(Permission::SettingsWrite, |kind| kind.write_permission)
     }
 }

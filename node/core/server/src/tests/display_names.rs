@@ -92,6 +92,7 @@ async fn renaming_needs_the_access_that_changing_the_item_needs() {
     rig.resource("disposition", "refunded", elsewhere).await.ok();
     let editor = rig.api_key(&[Permission::ContentWrite]).await;
     let manager = rig.api_key(&[Permission::SettingsWrite]).await;
+    let guard = rig.api_key(&[Permission::SecurityWrite]).await;
     let scopes = [Permission::ContentWrite, Permission::SettingsWrite];
     let limited = rig.api_key_in(OWN_TENANT, &scopes, &["sales"]).await;
     for (token, key, is_allowed) in [
@@ -100,6 +101,11 @@ async fn renaming_needs_the_access_that_changing_the_item_needs() {
         (&editor, "bot/helper", false),
         (&manager, "workspace/default", true),
         (&manager, "role/auditor", false),
+        (&manager, "ivr_recording/welcome", true),
+        (&editor, "ivr_recording/welcome", false),
+        (&manager, "api_key/crm", false),
+        (&guard, "api_key/crm", true),
+        (&guard, "tag/vip", false),
         (&limited, "tag/vip", true),
         (&limited, "disposition/refunded", false),
         (&limited, "skill/billing", false),

@@ -122,7 +122,9 @@ async fn each_kind_of_resource_has_its_own_permission() {
 fn the_batch_route_admits_the_permission_of_every_kind() {
     let operation = &openapi_document()["paths"]["/v1/admin/tenants/{tenant}/resources"]["post"];
     let declared: Requirement = operation["x-permission"].as_str().unwrap().parse().unwrap();
-    let of_kinds: Vec<_> = KINDS.iter().map(|kind| kind.write_permission).collect();
+    let mut of_kinds: Vec<_> = KINDS.iter().map(|kind| kind.write_permission).collect();
+    // The display name of an API key needs the permission of the key's own routes.
+    of_kinds.push(Permission::SecurityWrite);
     assert_eq!(declared, Requirement::any_of(&of_kinds));
 }
 

@@ -78,6 +78,8 @@ async fn a_widget_gets_only_its_own_translations() {
     assert_eq!(shown["widget"]["fields"][0]["choices"], json!(["order", "return"]));
     assert_eq!(shown["translations"], json!({"order": {"de": "Bestellung"}}));
 
+    let renamed = rig.resource("display_name", "widget%2Fshop", json!({"text": "Tea shop"}));
+    renamed.await.ok();
     let path = format!("/v1/admin/tenants/{OWN_TENANT}/translatable-texts");
     let listed = rig.admin("GET", &path, None).await.ok();
     let originals = |index: usize| -> Vec<Value> {
@@ -86,6 +88,8 @@ async fn a_widget_gets_only_its_own_translations() {
     };
     assert_eq!(originals(0), ["Hi", "Topic", "order", "return"]);
     assert_eq!(listed["settings"][0]["texts"][0]["own"]["de"], "Servus");
+    assert_eq!(listed["settings"][0]["title"], "Tea shop");
+    assert!(listed["settings"][1]["title"].is_string());
     assert_eq!(listed["settings"][1]["name"], json!(QUEUE));
     assert_eq!(originals(1), ["Welcome!"]);
 }

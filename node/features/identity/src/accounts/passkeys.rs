@@ -47,6 +47,7 @@ pub(super) fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(start_passkey_registration))
         .routes(routes!(register_passkey, list_passkeys))
+        .routes(routes!(rename_passkey))
         .routes(routes!(remove_passkey))
         .routes(routes!(start_passkey_sign_in))
         .routes(routes!(sign_in_with_passkey))
@@ -60,6 +61,10 @@ fn user_handle((tenant, agent): Person) -> Uuid {
 
 fn internal(_: impl std::error::Error) -> Problem {
     Problem::internal()
+}
+
+fn unknown_passkey() -> Problem {
+    Problem::not_found("unknown_passkey", "the passkey was not found")
 }
 
 fn check_room(account: &Account) -> Result<(), Problem> {
@@ -248,6 +253,45 @@ async fn list_passkeys(State(state): State<AppState>, Caller(identity): Caller) 
     Ok(Json(PasskeyList { passkeys }))
 }
 
+/// A change to a passkey.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct PasskeyUpdate {
+    /// A name by which to recognize the passkey.
+    #[schema(min_length = 1, max_length = 64)]
+    name: String,
+}
+
+/// Renames one of the caller's passkeys.
+///
+/// # Errors
+/// Returns 403 `forbidden` if the caller has no session, and 404 `unknown_passkey` if they have no such passkey.
+#[utoipa::path(
+    patch, path = "/v1/me/passkeys/{passkey}", tag = "accounts", request_body = PasskeyUpdate,
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("always: rename_passkey"))),
+    params(("passkey" = String, Path, description = "The passkey's ID")),
+    responses((status = 200, body = PasskeySummary))
+)]
+async fn rename_passkey(
+    State(state): State<AppState>,
+    Caller(identity): Caller,
+    PathParams(id): PathParams<String>,
+    JsonBody(PasskeyUpdate { name }): JsonBody<PasskeyUpdate>,
+) -> Reply<PasskeySummary> {
+    let (tenant, agent) = session_owner(&identity)?;
+    state.backend.refresh_metadata().await?;
+    let rename = |account: &mut Account| -> Result<PasskeySummary, Problem> {
+        let found = account.passkeys.iter_mut().find(|passkey| passkey.id == id);
+        let passkey = found.ok_or_else(unknown_passkey)?;
+        passkey.name.clone_from(&name);
+        Ok(PasskeySummary::from(&*passkey))
+    };
+    // The trial keeps a refused change out of the audit log.
+    rename(&mut account_of(&state, (tenant, agent)))?;
+    state.audit_change(&identity, "rename_passkey", &id).await?;
+    Ok(Json(state.update_account(tenant, agent, rename).await?))
+}
+
 /// Deletes one of the caller's passkeys.
 ///
 /// # Errors
@@ -267,7 +311,7 @@ async fn remove_passkey(
 ) -> Result<StatusCode, Problem> {
     let ((tenant, agent), account) = reauthenticate(&state, &identity, body.password.as_deref()).await?;
     if account.passkeys.iter().all(|passkey| passkey.id != id) {
-        return Err(Problem::not_found("unknown_passkey", "the passkey was not found"));
+        return Err(unknown_passkey());
     }
     let remove = |account: &mut Account| {
         account.passkeys.retain(|passkey| passkey.id != id);

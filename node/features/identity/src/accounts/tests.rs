@@ -505,6 +505,21 @@ async fn reset_links_are_emailed_and_a_failed_invitation_email_is_reported() {
 }
 
 #[tokio::test]
+async fn only_its_owner_renames_a_passkey() {
+    let node = node_with_account().await;
+    let bearer = node.session(AIKO).await.bearer;
+    let path = format!("/v1/me/passkeys/{}", add_passkey(&node, &bearer).await);
+    let other = node.session(testing::BERT).await.bearer;
+    let refused = node.call("PATCH", &path, &other, json!({"name": "Mine"})).await;
+    assert_eq!(refused.problem(), (404, "unknown_passkey"));
+    let empty = node.call("PATCH", &path, &bearer, json!({"name": ""})).await;
+    assert_eq!(empty.problem().0, 422);
+    node.call("PATCH", &path, &bearer, json!({"name": "仕事用"})).await.ok();
+    let listed = node.get("/v1/me/passkeys", &bearer).await.ok();
+    assert_eq!(listed["passkeys"][0]["name"], "仕事用");
+}
+
+#[tokio::test]
 async fn a_passkey_signs_in_once_per_challenge_until_it_is_removed() {
     let node = node_with_account().await;
     // Only the cluster's first challenge writes to the log, to create its key.

@@ -14,7 +14,7 @@ export function partyName(party: Party, names: Names, customer = ""): string {
   if (party.role === "external") return party.name;
   if (party.role === "third_party") return party.address;
   if ("agent" in party && party.agent) return names.agentName(party.agent);
-  return ("api_key" in party && party.api_key) || t("conversation.system");
+  return "api_key" in party && party.api_key ? names.displayName("api_key", party.api_key) : t("conversation.system");
 }
 
 /** Returns the name above a message. In a group chat, the customer is the group, and a member is the author. */

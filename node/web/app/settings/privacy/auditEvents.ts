@@ -20,7 +20,7 @@ export function actorName(by: string | null, agentName: (id: string) => string):
   if (by.startsWith("agt_")) return agentName(by);
   const [, isApiKey, name] = /^admin (api_key:)?(.*)/.exec(by) ?? [];
   if (name === undefined) return t("audit.by.customer");
-  return isApiKey ? t("audit.by.key", { name }) : t("audit.by.operator", { name });
+  return isApiKey ? t("audit.by.key", { name: displayName("api_key", name) }) : t("audit.by.operator", { name });
 }
 
 function detailOf({ action, from, to }: AuditRecord): string | undefined {

@@ -34,6 +34,8 @@ export function AccessReviewPage() {
   const query = useAccessReview(0);
   const [dialog, run] = useAction();
 
+  const labelOf = (kind: string, name: string) => settingName(kind === "revoked_api_key" ? "api_key" : kind, name);
+
   function actionFor({ kind, name, is_stopped }: Item) {
     if (kind === "api_key" && is_stopped) {
       return (
@@ -44,7 +46,7 @@ export function AccessReviewPage() {
     }
     const settle = () => unwrap(api.POST(ITEM, { ...inWorkspace({ kind, name }), body: {} }));
     const question = {
-      title: t("settings.review.confirm.title", { name }),
+      title: t("settings.review.confirm.title", { name: labelOf(kind, name) }),
       body: t(is_stopped ? "settings.review.confirm.stopped" : "settings.review.confirm.body"),
       confirmLabel: t("settings.review.confirm"),
       isDanger: false,
@@ -72,7 +74,7 @@ export function AccessReviewPage() {
                 label: t("common.name"),
                 cell: ({ name, kind, author }) => (
                   <>
-                    {kind.endsWith("api_key") ? name : settingName(kind, name)}
+                    {labelOf(kind, name)}
                     <Excerpt>{t("settings.review.origin", { kind: kindName(kind), name: authorName(author) })}</Excerpt>
                   </>
                 ),

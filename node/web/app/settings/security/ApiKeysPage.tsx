@@ -2,15 +2,19 @@ import type { Permission, Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { Ellipsis, Plus } from "lucide-react";
 import { useState } from "react";
-import { api, displayName, keys, namedChoices, unwrap, useCan } from "@/data";
+import { api, displayName, keys, namedChoices, unwrap, useCan, useDirectory } from "@/data";
 import {
   ChoicesField,
   CopyField,
+  deriveName,
+  displayNameError,
   Excerpt,
   FieldRow,
   ItemTable,
   inWorkspace,
   Loaded,
+  nameCreated,
+  RenameDialog,
   refreshSettings,
   SettingsPage,
   useAction,
@@ -49,18 +53,23 @@ interface KeyDialogProps {
   onClose: () => void;
 }
 
+const labelOf = ({ name }: ApiKey) => displayName("api_key", name);
 const inDays = (count: number) => t("security.inDays", { count });
 const hasExpired = ({ expires_at_ms }: ApiKey) => expires_at_ms != null && expires_at_ms <= Date.now();
 
-function CreateDialog({ onIssued, onClose }: KeyDialogProps) {
+function CreateDialog({ others, onIssued, onClose }: KeyDialogProps & { others: ApiKey[] }) {
   const [name, setName] = useState("");
   const [scopes, setScopes] = useState<Permission[]>([]);
   const [teams, setTeams] = useState<string[]>([]);
   const [days, setDays] = useState(90);
   const limiting =
     useResourceList("team", { enabled: useCan("members:read") }).data?.filter(({ resource }) => resource.queues) ?? [];
-  function create() {
-    const body = { name, scopes, teams, expires_at_ms: days ? Date.now() + days * DAY_MS : null };
+  async function create() {
+    const taken = others.map((other) => other.name);
+    const id = deriveName("api_key", name.trim(), taken);
+    // This comes first, because nothing may fail between creating the secret and showing it.
+    await nameCreated("api_key", id, name.trim());
+    const body = { name: id, scopes, teams, expires_at_ms: days ? Date.now() + days * DAY_MS : null };
     return unwrap(api.POST(API_KEYS, { ...inWorkspace(), body })).then(onIssued);
   }
   return (
@@ -80,6 +89,7 @@ function CreateDialog({ onIssued, onClose }: KeyDialogProps) {
           isRequired
           maxLength={64}
           autoComplete="off"
+          validate={(text) => displayNameError("api_key", text, others)}
           value={name}
           onChange={setName}
         />
@@ -104,7 +114,7 @@ function CreateDialog({ onIssued, onClose }: KeyDialogProps) {
   );
 }
 
-function RotateDialog({ apiKey: { id, name }, onIssued, onClose }: KeyDialogProps & { apiKey: ApiKey }) {
+function RotateDialog({ apiKey, onIssued, onClose }: KeyDialogProps & { apiKey: ApiKey }) {
   const [hours, setHours] = useState(1);
   const items = [
     { id: 0, label: t("security.immediately") },
@@ -114,13 +124,13 @@ function RotateDialog({ apiKey: { id, name }, onIssued, onClose }: KeyDialogProp
   const rotate = () =>
     unwrap(
       api.POST(`${API_KEYS}/{api_key}/rotate`, {
-        ...inWorkspace({ api_key: id }),
+        ...inWorkspace({ api_key: apiKey.id }),
         body: { grace_period_s: hours * 3600 },
       }),
     ).then(onIssued);
   return (
     <FormDialog
-      title={t("security.rotate.title", { name })}
+      title={t("security.rotate.title", { name: labelOf(apiKey) })}
       submitLabel={t("security.rotate")}
       onSubmit={rotate}
       onClose={onClose}
@@ -156,7 +166,10 @@ export function ApiKeysPage() {
     queryFn: () => unwrap(api.GET(API_KEYS, inWorkspace())),
     staleTime: 0,
   });
+  const all = query.data?.api_keys ?? [];
+  useDirectory();
   const [editing, setEditing] = useState<ApiKey | "new">();
+  const [renaming, setRenaming] = useState<ApiKey>();
   const [connecting, setConnecting] = useState<ApiKey>();
   const [dialog, run] = useAction();
   const [secretDialog, showSecret] = useSecretDialog(t("security.key"));
@@ -167,10 +180,10 @@ export function ApiKeysPage() {
       await refreshSettings();
     },
   };
-  const revoke = ({ id, name }: ApiKey) =>
-    run(() => unwrap(api.DELETE(`${API_KEYS}/{api_key}`, inWorkspace({ api_key: id }))), {
+  const revoke = (key: ApiKey) =>
+    run(() => unwrap(api.DELETE(`${API_KEYS}/{api_key}`, inWorkspace({ api_key: key.id }))), {
       question: {
-        title: t("security.revoke.title", { name }),
+        title: t("security.revoke.title", { name: labelOf(key) }),
         body: t("security.revoke.body"),
         confirmLabel: t("security.revoke"),
       },
@@ -178,10 +191,11 @@ export function ApiKeysPage() {
     });
   const menu = (key: ApiKey) => (
     <MenuTrigger>
-      <IconButton icon={Ellipsis} label={t("security.key.actions", { name: key.name })} />
+      <IconButton icon={Ellipsis} label={t("security.key.actions", { name: labelOf(key) })} />
       <Menu placement="bottom end">
         {!hasExpired(key) && <MenuItem onAction={() => setConnecting(key)}>{t("security.key.connect")}</MenuItem>}
         {!hasExpired(key) && <MenuItem onAction={() => setEditing(key)}>{t("security.rotate")}</MenuItem>}
+        <MenuItem onAction={() => setRenaming(key)}>{t("settings.rename")}</MenuItem>
         <MenuItem isDanger onAction={() => revoke(key)}>
           {t("security.revoke")}
         </MenuItem>
@@ -192,7 +206,9 @@ export function ApiKeysPage() {
     <SettingsPage
       actions={
         <>
-          <AuditHistory filter={({ action }) => ACTIONS.includes(action)} />
+          <AuditHistory
+            filter={({ action, name }) => ACTIONS.includes(action) || String(name).startsWith("api_key/")}
+          />
           <Button variant="primary" icon={Plus} onPress={() => setEditing("new")}>
             {t("security.key.new")}
           </Button>
@@ -211,7 +227,7 @@ export function ApiKeysPage() {
                 label: t("common.name"),
                 cell: (key) => (
                   <>
-                    {key.name}
+                    {labelOf(key)}
                     <Excerpt>…{key.last_four}</Excerpt>
                   </>
                 ),
@@ -240,9 +256,18 @@ export function ApiKeysPage() {
       </Loaded>
       <SigningKeys />
       {editing === "new" ? (
-        <CreateDialog {...dialogProps} />
+        <CreateDialog {...dialogProps} others={all} />
       ) : (
         editing && <RotateDialog {...dialogProps} apiKey={editing} />
+      )}
+      {renaming && (
+        <RenameDialog
+          kind="api_key"
+          name={renaming.name}
+          value={labelOf(renaming)}
+          others={all}
+          onClose={() => setRenaming(undefined)}
+        />
       )}
       {connecting && <ConnectionDialog apiKey={connecting} onClose={() => setConnecting(undefined)} />}
       {!editing && secretDialog}

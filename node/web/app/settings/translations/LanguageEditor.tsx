@@ -2,7 +2,7 @@ import type { Schemas } from "@kaiwa/sdk";
 import { useNavigate } from "@tanstack/react-router";
 import { Languages, Trash2 } from "lucide-react";
 import { useState } from "react";
-import { errorMessage, useNames } from "@/data";
+import { defaultName, errorMessage } from "@/data";
 import {
   changeResources,
   DeleteDialog,
@@ -16,8 +16,6 @@ import {
   useCanWrite,
   useForm,
   usePageLocation,
-  useResourceList,
-  useSettingNames,
 } from "@/forms";
 import { pathOf } from "@/forms/dependents";
 import { ResourceHistory } from "@/forms/ResourceActions";
@@ -60,13 +58,8 @@ function Row({ text, language, texts }: RowProps) {
 }
 
 function SettingCard({ setting, ...props }: { setting: Setting } & Omit<RowProps, "text">) {
-  const { queueName } = useNames();
-  const settingName = useSettingNames();
-  const isQueue = setting.kind === "queue";
-  const rules = useResourceList("automation_rule", { enabled: setting.kind === "automation_rule" }).data;
-  const rule = setting.kind === "automation_rule" ? rules?.find(({ name }) => name === setting.name) : undefined;
-  const title = isQueue ? queueName(setting.name) : (rule?.resource.title ?? settingName(setting.kind, setting.name));
-  const href = isQueue ? `/settings/queues/${setting.name}` : pathOf(setting);
+  const title = setting.title ?? defaultName(setting.kind, setting.name);
+  const href = setting.kind === "queue" ? `/settings/queues/${setting.name}` : pathOf(setting);
   const link = href && (
     <LinkButton size="sm" href={href}>
       {t("widgets.translations.editOriginal")}

@@ -12,7 +12,7 @@ import { Blocked, Variables } from "../builder/testParts";
 import { findStep, KEYS } from "../flow/model";
 import type { Problem } from "../flow/problem";
 import styles from "./Ivr.module.css";
-import { fetchRecording } from "./recordings";
+import { fetchRecording, recordingLabel } from "./recordings";
 import { dialable } from "./routes";
 import { useSpeech } from "./useSpeech";
 import { type Answer, type LogEntry, useTestCall } from "./useTestCall";
@@ -150,7 +150,7 @@ export function CallPreview({ blockers }: { blockers: Problem[] }) {
             {recording && (
               <span className={styles.source}>
                 <AudioLines size={12} />
-                {recording}
+                {recordingLabel(recording)}
               </span>
             )}
           </Bubble>

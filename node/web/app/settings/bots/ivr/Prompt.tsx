@@ -8,7 +8,7 @@ import { useEditor } from "../builder/store";
 import { MessageField, type StepProps, withText } from "../inspector/fields";
 import styles from "../inspector/Inspector.module.css";
 import { RecordingDialog } from "./RecordingDialog";
-import { fetchRecording, useRecordings } from "./recordings";
+import { fetchRecording, recordingLabel, useRecordings } from "./recordings";
 import { useSpeech } from "./useSpeech";
 
 /** What the caller hears at a step, in the builder's current language: a text, or a recording of it. */
@@ -42,7 +42,7 @@ export function Prompt({ form, isOptional }: StepProps & { isOptional?: boolean 
             placeholder={t("ivr.recording.none")}
             items={recordings.map(({ name, duration_ms }) => ({
               id: name,
-              label: name,
+              label: recordingLabel(name),
               description: formatClock(duration_ms),
             }))}
             isDisabled={!form.canEdit}

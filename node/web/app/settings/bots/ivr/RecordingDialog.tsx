@@ -2,12 +2,16 @@ import { useMutation } from "@tanstack/react-query";
 import { CircleStop, Mic, Upload } from "lucide-react";
 import { useEffect, useRef, useState } from "react";
 import { errorMessage } from "@/data";
-import { Actions, FieldGroup, uniqueName } from "@/forms";
+import { Actions, DISPLAY_NAME_MAX, displayNameError, FieldGroup, nameCreated, uniqueName } from "@/forms";
 import { t } from "@/i18n";
 import { Banner, Button, Dialog, formatClock, TextField, useNow } from "@/ui";
 import { PlayButton } from "../../phone/playback";
-import { RECORDING_MAX_MS, saveRecording, useRecordings } from "./recordings";
+import { RECORDING_KIND, RECORDING_MAX_MS, recordingLabel, saveRecording, useRecordings } from "./recordings";
 import { toTelephoneAudio } from "./wav";
+
+/** Derives a permanent name, which the server allows only in ASCII. */
+const asciiName = (text: string, taken: string[] = []) =>
+  uniqueName(text.match(/[a-z\d]+/gi)?.join("-") ?? "recording", taken);
 
 function release(stream: MediaStream) {
   for (const track of stream.getTracks()) track.stop();
@@ -66,32 +70,39 @@ interface RecordingDialogProps {
 
 /** Stores a recording from a file or the microphone. */
 export function RecordingDialog({ replaces, script, onClose }: RecordingDialogProps) {
-  const taken = useRecordings().data?.map(({ name }) => name);
+  const others = useRecordings().data;
+  const taken = others?.map(({ name }) => name);
   const input = useRef<HTMLInputElement>(null);
-  const [name, setName] = useState(replaces ?? "");
+  const [name, setName] = useState("");
   const [isDenied, setDenied] = useState(false);
   const convert = useMutation({ mutationFn: toTelephoneAudio });
-  const save = useMutation({ mutationFn: (wav: Blob) => saveRecording(name, wav), onSuccess: () => onClose(name) });
+  const save = useMutation({
+    async mutationFn(wav: Blob) {
+      const text = name.trim();
+      const id = replaces ?? (/^[\w-]{1,64}$/.test(text) && !taken?.includes(text) ? text : asciiName(text, taken));
+      if (!replaces) await nameCreated(RECORDING_KIND, id, text);
+      await saveRecording(id, wav);
+      return id;
+    },
+    onSuccess: (id) => onClose(id),
+  });
   const audio = convert.data && convert.data.durationMs <= RECORDING_MAX_MS ? convert.data : undefined;
 
   function choose(source: Blob, title = "") {
     setDenied(false);
     convert.mutate(source);
-    setName((typed) => typed || uniqueName(title.match(/[a-z\d]+/gi)?.join("-") ?? "recording", taken ?? []));
+    setName((typed) => typed || asciiName(title, taken));
   }
   function audioError() {
     if (isDenied) return t("ivr.recording.denied");
     if (convert.error) return t("ivr.recording.unreadable");
     return convert.data && !audio ? t("ivr.recording.tooLong") : undefined;
   }
-  function nameError() {
-    if (!/^[\w-]{1,64}$/.test(name)) return t("ivr.recording.name");
-    return taken?.includes(name) && !save.isPending ? t("settings.nameTaken") : null;
-  }
+  const nameError = () => (save.isPending ? null : displayNameError(RECORDING_KIND, name, others));
   return (
     <Dialog
       isOpen
-      title={replaces ? t("ivr.recording.replaceName", { name }) : t("ivr.recording.new")}
+      title={replaces ? t("ivr.recording.replaceName", { name: recordingLabel(replaces) }) : t("ivr.recording.new")}
       description={replaces && t("ivr.recording.replace.hint")}
       onOpenChange={() => onClose()}
       onSubmit={() => audio && !save.isPending && save.mutate(audio.wav)}
@@ -140,7 +151,14 @@ export function RecordingDialog({ replaces, script, onClose }: RecordingDialogPr
         </Actions>
       </FieldGroup>
       {!replaces && (
-        <TextField label={t("common.name")} autoComplete="off" validate={nameError} value={name} onChange={setName} />
+        <TextField
+          label={t("common.name")}
+          autoComplete="off"
+          maxLength={DISPLAY_NAME_MAX}
+          validate={nameError}
+          value={name}
+          onChange={setName}
+        />
       )}
       {save.error && <Banner tone="danger">{errorMessage(save.error)}</Banner>}
     </Dialog>

@@ -1,12 +1,14 @@
-import { AudioLines, Download, Ellipsis, Plus, Trash2, Upload } from "lucide-react";
+import { AudioLines, Download, Ellipsis, Pencil, Plus, Trash2, Upload } from "lucide-react";
 import { useState } from "react";
 import { saveFile } from "@/contacts/actions";
+import { displayName } from "@/data";
 import {
   Actions,
   DeleteDialog,
   Excerpt,
   ItemTable,
   Loaded,
+  RenameDialog,
   refreshSettings,
   SettingsPage,
   useAction,
@@ -19,7 +21,7 @@ import { Button, EmptyState, formatClock, IconButton, Menu, MenuItem, MenuTrigge
 import { PlayButton } from "../../phone/playback";
 import { type BotEntry, draftOf } from "../queries";
 import { RecordingDialog } from "./RecordingDialog";
-import { deleteRecording, fetchRecording, useRecordings } from "./recordings";
+import { deleteRecording, fetchRecording, RECORDING_KIND, recordingLabel, useRecordings } from "./recordings";
 
 /** Returns the names of the IVRs that play a recording, in their published version or their draft. */
 function usersOf(recording: string, entries: BotEntry[]): string[] {
@@ -33,14 +35,19 @@ export function RecordingsPage({ entries }: { entries: BotEntry[] }) {
   const { base } = usePageLocation();
   const canWrite = useCanWrite("flow");
   const [editing, setEditing] = useState<{ replaces?: string }>();
+  const query = useRecordings();
+  const [renaming, setRenaming] = useState<string>();
   const [deleting, setDeleting] = useState<string>();
   const [, run] = useAction();
   const menu = (name: string) => (
     <MenuTrigger>
-      <IconButton icon={Ellipsis} label={t("bots.item.actions", { item: name })} />
+      <IconButton icon={Ellipsis} label={t("bots.item.actions", { item: recordingLabel(name) })} />
       <Menu placement="bottom end">
         <MenuItem icon={Download} onAction={() => run(async () => saveFile(`${name}.wav`, await fetchRecording(name)))}>
           {t("common.download")}
+        </MenuItem>
+        <MenuItem icon={Pencil} isDisabled={!canWrite} onAction={() => setRenaming(name)}>
+          {t("settings.rename")}
         </MenuItem>
         <MenuItem icon={Upload} isDisabled={!canWrite} onAction={() => setEditing({ replaces: name })}>
           {t("ivr.recording.replace")}
@@ -63,13 +70,13 @@ export function RecordingsPage({ entries }: { entries: BotEntry[] }) {
       back={base}
       actions={canWrite && create}
     >
-      <Loaded query={useRecordings()}>
+      <Loaded query={query}>
         {(recordings) => (
           <ItemTable
             label={t("ivr.recordings")}
             items={recordings}
             rowKey={({ name }) => name}
-            searchText={({ name }) => name}
+            searchText={({ name }) => recordingLabel(name)}
             empty={
               <EmptyState
                 icon={AudioLines}
@@ -82,14 +89,23 @@ export function RecordingsPage({ entries }: { entries: BotEntry[] }) {
                 label: t("common.name"),
                 cell: ({ name }) => (
                   <Actions>
-                    <PlayButton label={t("ivr.recording.playName", { name })} load={() => fetchRecording(name)} />
-                    {name}
+                    <PlayButton
+                      label={t("ivr.recording.playName", { name: recordingLabel(name) })}
+                      load={() => fetchRecording(name)}
+                    />
+                    {recordingLabel(name)}
                   </Actions>
                 ),
               },
               {
                 label: t("ivr.recording.usedBy"),
-                cell: ({ name }) => <Excerpt>{usersOf(name, entries).join(", ") || "–"}</Excerpt>,
+                cell: ({ name }) => (
+                  <Excerpt>
+                    {usersOf(name, entries)
+                      .map((flow) => displayName("bot", flow))
+                      .join(", ") || "–"}
+                  </Excerpt>
+                ),
                 isSecondary: true,
               },
               {
@@ -103,9 +119,18 @@ export function RecordingsPage({ entries }: { entries: BotEntry[] }) {
         )}
       </Loaded>
       {editing && <RecordingDialog {...editing} onClose={() => setEditing(undefined)} />}
+      {renaming && (
+        <RenameDialog
+          kind={RECORDING_KIND}
+          name={renaming}
+          value={recordingLabel(renaming)}
+          others={query.data}
+          onClose={() => setRenaming(undefined)}
+        />
+      )}
       {deleting && (
         <DeleteDialog
-          title={t("settings.delete", { name: deleting })}
+          title={t("settings.delete", { name: recordingLabel(deleting) })}
           known={usedBy("flow", usersOf(deleting, entries))}
           onDelete={() => deleteRecording(deleting).then(refreshSettings)}
           onClose={() => setDeleting(undefined)}

@@ -1,11 +1,16 @@
 import { useQuery } from "@tanstack/react-query";
-import { api, keys, unwrap } from "@/data";
+import { api, displayName, keys, unwrap, useDirectory } from "@/data";
 import { inWorkspace, refreshSettings } from "@/forms";
 
 const RECORDING = "/v1/admin/tenants/{tenant}/ivr-recordings/{name}";
 export const RECORDING_MAX_MS = 120_000;
 
+export const RECORDING_KIND = "ivr_recording";
+export const recordingLabel = (name: string) => displayName(RECORDING_KIND, name);
+
+/** Lists the recordings, and renders again when {@link recordingLabel} changes. */
 export function useRecordings() {
+  useDirectory();
   return useQuery({
     queryKey: [...keys.settings, "ivr-recordings"],
     queryFn: async () => (await unwrap(api.GET("/v1/admin/tenants/{tenant}/ivr-recordings", inWorkspace()))).recordings,

@@ -75,7 +75,9 @@ export async function prepareReview({ overwrite = false } = {}): Promise<Review 
     if (getDraft()?.policy !== policy) return await prepareReview();
     // Malformed settings cannot be published by force, so they are shown at their fields.
     rejectIfAny(
-      findings.flatMap(({ code, pointer, message }) => (code.endsWith("_invalid") ? { pointer, detail: message } : [])),
+      findings.flatMap(({ code, pointer, message }) =>
+        code.endsWith("_invalid") ? { pointer, code, detail: message } : [],
+      ),
     );
     const relevant = findings.filter(
       (finding) => finding.severity === "error" || !known.some((old) => isEqual(old, finding)),

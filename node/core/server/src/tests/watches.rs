@@ -15,7 +15,7 @@ use routing::limits::EVICT_AFTER_MS;
 use routing::settings::RoutingSettings;
 use runtime::problem::Problem;
 use serde_json::{Value, json};
-use testing::{AIKO, BERT, OWN_TENANT, QUEUE, TestNode, agent, customer, supervisor};
+use testing::{AIKO, BERT, OWN_TENANT, QUEUE, SUE, TestNode, agent, customer, supervisor};
 use tokio::time::timeout;
 
 use super::eviction::evict_after;
@@ -387,7 +387,8 @@ async fn settings_change_with_settings_and_not_with_presence() {
 #[tokio::test(start_paused = true)]
 async fn following_a_conversation_updates_the_view_and_its_count() {
     let (rig, sue) = (crate::tests::rig().await, supervisor());
-    let path = format!("/v1/me/following/{}", rig.waiting_conversation().await);
+    let id = rig.waiting_conversation().await;
+    let path = format!("/v1/conversations/{id}/followers/{SUE}");
     let mut views = Client::open(&rig, &sue, "views", "").await.unwrap();
     let query = "status=open&following=me";
     let mut list = Client::open(&rig, &sue, "conversations", query).await.unwrap();

@@ -72,6 +72,21 @@ test("a scheduled chat reply is edited, held when the customer writes, sent and 
   await expect(ui.card).toHaveCount(0);
 });
 
+test("a canceled email returns to the draft with its formatting and recipients", async ({ workspace, mia, open }) => {
+  const email = await workspace.email({ ...QUESTION, cc: "boss@example.org" });
+  await mia.update(email.id, { assignee: await mia.id() });
+  await mia.post(`/v1/conversations/${email.id}/scheduled-replies`, {
+    send_at_ms: Date.now() + 3_600_000,
+    body: { text: "For **you** only.", media_type: "text/markdown" },
+    email: { to: [{ address: email.from }] },
+  });
+  const ui = screen(await open(mia, email.path));
+  await ui.onCard("Cancel reply");
+  await expect(ui.editor().locator("strong")).toHaveText("you");
+  await ui.editor().press("Control+Enter");
+  expect((await workspace.mailbox.receive(email.from, "only.")).cc).toBeUndefined();
+});
+
 test.describe("on three nodes", () => {
   test.use({ nodes: 3 });
 

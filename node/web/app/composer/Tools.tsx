@@ -20,7 +20,7 @@ async function suggestReply(conversation: Conversation): Promise<void> {
     api.GET("/v1/conversations/{conversation}/suggestion", { params: pathOf(conversation) }),
   );
   if (!text) return toast(t("composer.suggest.none"), { description: error ?? undefined });
-  const { toReply } = await import("./html");
+  const { toReply } = await import("@/conversation/drafts/html");
   appendToReply(conversation.conversation, toReply(text));
   const message = model ? t("composer.suggest.model", { model }) : t("composer.suggest.article");
   toast(message, { description: error ?? sources.map(({ title }) => title).join(" · ") });

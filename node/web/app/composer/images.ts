@@ -1,5 +1,5 @@
+import { image } from "@/conversation/drafts/extensions";
 import { loadFile } from "@/conversation/drafts/files";
-import { image } from "./extensions";
 
 /** The image node, with a preview of its staged file. */
 export const stagedImage = image.extend({

@@ -4,9 +4,9 @@ import { MarkdownManager } from "@tiptap/markdown";
 import { Lexer, type Token } from "marked";
 import { flatten, plainText } from "@/conversation/drafts/document";
 import type { Draft } from "@/conversation/drafts/drafts";
+import { formatting, image } from "@/conversation/drafts/extensions";
 import { splitLinks } from "@/conversation/links";
 import { MARKDOWN, RICH } from "@/data/body";
-import { formatting, image } from "./extensions";
 
 const backslash = Node.create({ name: "backslash", renderMarkdown: () => "\\" });
 const markdown = new MarkdownManager({ extensions: [formatting, image, backslash] });

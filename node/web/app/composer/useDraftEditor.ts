@@ -3,11 +3,11 @@ import type { EditorView } from "@tiptap/pm/view";
 import { type Editor, type UseEditorOptions, useEditor } from "@tiptap/react";
 import { type RefObject, useLayoutEffect, useMemo, useRef } from "react";
 import { type Mode, updateDraft, useDrafts } from "@/conversation/drafts/drafts";
+import { formatting, mention } from "@/conversation/drafts/extensions";
 import { useFocusRequest } from "@/conversation/drafts/focus";
 import prose from "@/conversation/transcript/Markdown.module.css";
 import { t } from "@/i18n";
 import styles from "./Composer.module.css";
-import { formatting, mention } from "./extensions";
 import { stagedImage } from "./images";
 
 interface Options {

@@ -3,7 +3,7 @@ import { useQuery } from "@tanstack/react-query";
 import type { JSONContent } from "@tiptap/core";
 import clsx from "clsx";
 import { CornerDownLeft, Link } from "lucide-react";
-import { toReply } from "@/composer/html";
+import { toReply } from "@/conversation/drafts/html";
 import { api, unwrap } from "@/data";
 import { t } from "@/i18n";
 import { Button, ErrorState, Skeleton } from "@/ui";

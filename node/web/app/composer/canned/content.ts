@@ -2,9 +2,9 @@ import type { Conversation, Schemas } from "@kaiwa/sdk";
 import type { JSONContent } from "@tiptap/core";
 import { flatten, paragraphs } from "@/conversation/drafts/document";
 import { cannedAttachment } from "@/conversation/drafts/files";
+import { toReply } from "@/conversation/drafts/html";
 import { attributeOf } from "@/conversation/queries";
 import { MARKDOWN } from "@/data/body";
-import { toReply } from "../html";
 import { serializeDocument } from "../serialize";
 import { fillMarkdown, fillPlaceholders, type Names } from "./placeholders";
 

@@ -3,12 +3,13 @@ import { keepPreviousData, useMutation, useQuery } from "@tanstack/react-query";
 import { CalendarClock, CircleAlert, CirclePause, Paperclip } from "lucide-react";
 import { useState } from "react";
 import { api, customerName, errorMessage, keys, unwrap, useNames, useSession } from "@/data";
+import { MARKDOWN } from "@/data/body";
 import { serverText, t } from "@/i18n";
 import { Button, ErrorState, formatDateTime, TextField, toast } from "@/ui";
 import { accessTo } from "../access";
 import { prepareReply } from "../claim";
 import { FormDialog } from "../dialogs/FormDialog";
-import { insertIntoDraft } from "../drafts/drafts";
+import { insertIntoDraft, isWorthKeeping, updateDraft } from "../drafts/drafts";
 import { FutureTimeField, localTime } from "../pickers";
 import { pathOf } from "../queries";
 import { snoozePresets } from "../snoozePresets";
@@ -31,6 +32,23 @@ const joined = (recipients: Recipients = []) => recipients.map(({ address }) => 
 function parse(text: string, before: Recipients = []): Recipients {
   const addresses = text.split(/[\s,;、]+/).filter(Boolean);
   return addresses.map((address) => before.find((one) => one.address === address) ?? { address });
+}
+
+/** Gives an empty draft the recipients of a canceled email. The defaults could include someone whom its author had removed. */
+function restoreEnvelope({ conversation, reply: { email, reason } }: ReplyProps): void {
+  if (!email || reason === "recipient_changed") return;
+  const { to, cc = [], bcc, subject, quote, signature } = email;
+  const fields = {
+    to,
+    cc,
+    bcc,
+    subject: subject ?? undefined,
+    quote: quote ?? undefined,
+    signature: signature ?? undefined,
+  };
+  updateDraft(conversation.conversation, "reply", (draft) =>
+    isWorthKeeping(draft) ? draft : { ...draft, email: fields },
+  );
 }
 
 function EditDialog({ onClose, ...props }: ReplyProps & { onClose: () => void }) {
@@ -120,8 +138,14 @@ function ScheduledReply(props: ReplyProps) {
   });
   const cancel = useMutation({
     async mutationFn() {
+      // The converter loads first, because the text is gone from the server afterward.
+      const { text, media_type } = reply.body;
+      const content = media_type === MARKDOWN ? (await import("../drafts/html")).toReply(text) : text;
       await unwrap(api.DELETE("/v1/conversations/{conversation}/scheduled-replies/{seq}", { params: paramsOf(props) }));
-      if (isOwn) insertIntoDraft(conversation.conversation, reply.body.text);
+      if (isOwn) {
+        restoreEnvelope(props);
+        insertIntoDraft(conversation.conversation, content);
+      }
       toast(t(isOwn ? "conversation.later.canceledOwn" : "conversation.later.canceled"));
     },
     onError,

@@ -1,9 +1,10 @@
 import type { Schemas } from "@kaiwa/sdk";
-import { api, errorMessage, unwrap } from "@/data";
+import { api, errorMessage } from "@/data";
 import { t } from "@/i18n";
 import { formatDateTime, toast } from "@/ui";
 import { prepareReply } from "../claim";
 import { getDrafts, updateDraft } from "../drafts/drafts";
+import { requestOnce } from "../unconfirmed";
 
 /** Confirms that the server has stored a reply for the time `at`. */
 export const announceScheduled = (at: number) =>
@@ -17,9 +18,12 @@ export async function scheduleDraft(conversation: string, body: Schemas["Text"] 
     return;
   }
   try {
-    await prepareReply(conversation);
     const request = { params: { path: { conversation } }, body: { send_at_ms: at, body } };
-    await unwrap(api.POST("/v1/conversations/{conversation}/scheduled-replies", request));
+    await requestOnce(
+      request,
+      (headers) => api.POST("/v1/conversations/{conversation}/scheduled-replies", { ...request, headers }),
+      () => prepareReply(conversation),
+    );
     // The user may have typed on in the meantime.
     updateDraft(conversation, "reply", (current) => (current.doc === draft?.doc ? {} : current));
     announceScheduled(at);

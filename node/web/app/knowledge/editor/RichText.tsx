@@ -1,7 +1,7 @@
 import { Placeholder } from "@tiptap/extensions";
 import { EditorContent, useEditor } from "@tiptap/react";
 import { useEffect, useLayoutEffect, useRef, useState } from "react";
-import { toEditorHtml } from "@/composer/html";
+import { toEditorHtml } from "@/conversation/drafts/html";
 import { ApiError, errorMessage } from "@/data";
 import { t } from "@/i18n";
 import { toast } from "@/ui";

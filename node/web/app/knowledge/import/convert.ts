@@ -2,8 +2,8 @@
 import { getSchema } from "@tiptap/core";
 import { DOMParser as SchemaParser } from "@tiptap/pm/model";
 import { Marked, type TokenizerAndRendererExtension } from "marked";
-import { trimCodeBlocks } from "@/composer/html";
 import { bareUrl } from "@/conversation/bareUrl";
+import { trimCodeBlocks } from "@/conversation/drafts/html";
 import { safeUrl } from "@/conversation/links";
 import { t } from "@/i18n";
 import { extensions, isRelative } from "../editor/schema";

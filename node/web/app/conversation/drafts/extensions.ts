@@ -1,8 +1,8 @@
 import { Node } from "@tiptap/core";
 import { Mention } from "@tiptap/extension-mention";
 import { StarterKit } from "@tiptap/starter-kit";
-import { stagedUrl } from "@/conversation/drafts/document";
-import { safeUrl } from "@/conversation/links";
+import { safeUrl } from "../links";
+import { stagedUrl } from "./document";
 
 /** The formatting that Markdown, and therefore every channel, can carry. */
 export const formatting = StarterKit.configure({

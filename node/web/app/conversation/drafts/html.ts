@@ -1,6 +1,6 @@
 import { encodeHtmlEntities, generateJSON, type JSONContent } from "@tiptap/core";
 import { Marked } from "marked";
-import { bareUrl } from "@/conversation/bareUrl";
+import { bareUrl } from "../bareUrl";
 import { formatting, image } from "./extensions";
 
 /** The server's dialect (`node/features/knowledge/src/markdown.rs`): line breaks are kept, and HTML other than `<br>` is text. */

@@ -104,8 +104,11 @@ test("a shared response keeps its file after an erasure, and attaches it to an e
   await ui.editor().pressSequentially("/retu");
   await ui.option("returns").click();
   await expect(ui.editor().getByRole("listitem")).toHaveText(["Print the form", "Post it"]);
+  // An outage during the download delays the message, but does not fail it.
+  const outage = { status: 503, headers: { "retry-after": "60" }, json: { code: "no_leader" } };
+  await ui.page.route("**/v1/canned-responses/files/*", (route) => route.fulfill(outage), { times: 2 });
   await ui.keys.press("Control+Enter");
-  await expect(ui.log).toContainText(/return form\.txt.*Post it/);
+  await expect(ui.log).toContainText(/return form\.txt.*Post it/, { timeout: 20_000 });
   await mia.close(chat.id);
   await workspace.admin.request("DELETE", "/contacts/ann.lee");
 

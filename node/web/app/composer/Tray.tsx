@@ -12,8 +12,9 @@ export function FileChip({ file: { id, name, bytes }, onRemove }: { file: Staged
   const isSaving = useSaving((ids) => ids.includes(id));
   const [preview, setPreview] = useState<string>();
   useEffect(() => {
-    const url = loadFile(id).then((file) =>
-      file && IMAGE_TYPES.includes(file.type) ? URL.createObjectURL(file) : undefined,
+    const url = loadFile(id).then(
+      (file) => (file && IMAGE_TYPES.includes(file.type) ? URL.createObjectURL(file) : undefined),
+      () => undefined,
     );
     void url.then(setPreview);
     return () => void url.then((created) => created && URL.revokeObjectURL(created));

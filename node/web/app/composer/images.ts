@@ -9,7 +9,7 @@ export const stagedImage = image.extend({
       const dom = Object.assign(document.createElement("img"), { alt: node.attrs.name });
       const loaded = loadFile(node.attrs.id).then((file) => {
         if (file) dom.src = URL.createObjectURL(file);
-      });
+      }, console.warn);
       return { dom, destroy: () => void loaded.then(() => URL.revokeObjectURL(dom.src)) };
     },
 });

@@ -1,7 +1,7 @@
 import { randomId, type Schemas } from "@kaiwa/sdk";
 import { createStore, delMany, get, set, type UseStore } from "idb-keyval";
 import { create } from "zustand";
-import { apiFetch, storageKey } from "@/data";
+import { ApiError, apiFetch, storageKey } from "@/data";
 import { t } from "@/i18n";
 import { formatBytes, toast } from "@/ui";
 import { type Draft, type Mode, type StagedFile, updateDraft, warnNotSaved } from "./drafts";
@@ -84,10 +84,15 @@ async function downloadCanned(sha256: string, name: string): Promise<File> {
   return new File([content], name, { type: image && `image/${image}` });
 }
 
-/** Returns a staged file, or `undefined` if the browser has lost it or cannot download it. */
+/** Returns a staged file, or `undefined` if it is lost. Throws an `ApiError` if a download may succeed later. */
 export async function loadFile(id: string): Promise<File | undefined> {
   const [, sha256, name] = /^canned\/(\w+)\/\w*\/(.+)$/s.exec(id) ?? [];
-  if (sha256 && name) return downloadCanned(sha256, name).catch(() => undefined);
+  if (sha256 && name) {
+    return downloadCanned(sha256, name).catch((error: unknown) => {
+      if (error instanceof ApiError && (error.isTemporary || error.status === 401)) throw error;
+      return undefined;
+    });
+  }
   return inMemory.get(id) ?? get<File>(id, store()).catch(() => undefined);
 }
 

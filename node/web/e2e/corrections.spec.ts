@@ -271,3 +271,23 @@ test.describe("Undo", () => {
     }
   });
 });
+
+test("an edit that fails after its editor has closed is reported", async ({ workspace, mia, open }) => {
+  const chat = await workspace.chat("Ann Lee", "Hello?");
+  await mia.accept(chat.id);
+  await mia.note(chat.id, "Call her");
+  const ui = inboxOf(await open(mia, chat.path));
+  const closed = Promise.withResolvers<void>();
+  await ui.page.route("**/entries/*", async (route) => {
+    await closed.promise;
+    await route.fulfill({ status: 409, json: { code: "wrong_state" } });
+  });
+  await ui.choose("Call her", "Edit");
+  const editor = ui.log.getByRole("textbox");
+  await editor.fill("Call her today");
+  await editor.press("Enter");
+  await editor.press("Escape");
+  await expect(editor).toHaveCount(0);
+  closed.resolve();
+  await expect(ui.page.getByText("this is no longer possible")).toBeVisible();
+});

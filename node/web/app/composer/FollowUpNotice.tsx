@@ -1,7 +1,7 @@
 import type { Conversation } from "@kaiwa/sdk";
-import { useMutation } from "@tanstack/react-query";
 import { BellRing, Mail, TriangleAlert } from "lucide-react";
 import { useState } from "react";
+import { useSubmission } from "@/conversation/dialogs/useSubmission";
 import { pathOf, useChannelAccounts, useFollowUp } from "@/conversation/queries";
 import { api, customerName, errorMessage, nextStep, unwrap } from "@/data";
 import { useCanWrite } from "@/forms/permissions";
@@ -19,13 +19,13 @@ function AddressForm({
   onClose(): void;
 }) {
   const [address, setAddress] = useState(initial);
-  const save = useMutation({
-    mutationFn: () =>
+  const save = useSubmission(
+    () =>
       unwrap(
         api.PUT("/v1/conversations/{conversation}/follow-up", { params: pathOf(conversation), body: { address } }),
       ),
-    onSuccess: onClose,
-  });
+    onClose,
+  );
   return (
     <Form className={styles.form} onSubmit={() => save.mutate()}>
       <TextField

@@ -1,7 +1,7 @@
 import type { Schemas } from "@kaiwa/sdk";
-import { useMutation } from "@tanstack/react-query";
 import { EditorContent, useEditor, useEditorState } from "@tiptap/react";
 import { useLayoutEffect, useRef, useState } from "react";
+import { useSubmission } from "@/conversation/dialogs/useSubmission";
 import { mentionedAgents, paragraphs } from "@/conversation/drafts/document";
 import { formatting, mention } from "@/conversation/drafts/extensions";
 import { toReply } from "@/conversation/drafts/html";
@@ -59,16 +59,13 @@ export function MessageEditor({ entry: { conversation, seq, content }, tone, onC
     await unwrap(api.PATCH("/v1/conversations/{conversation}/entries/{seq}", { params, body }));
     refresh({ queryKey: ["entries", conversation] });
   }
-  const save = useMutation({
-    async mutationFn() {
-      if (editor.state.doc.eq(original) || !("body" in content)) return;
-      const previous = content.body;
-      const doc = editor.getJSON();
-      await revise({ body: serializeDocument(doc), mentions: mentionedAgents(doc) });
-      toast(t("conversation.revise.edited", { tone }), { undo: () => attempt(() => revise({ body: previous })) });
-    },
-    onSuccess: close,
-  });
+  const save = useSubmission(async () => {
+    if (editor.state.doc.eq(original) || !("body" in content)) return;
+    const previous = content.body;
+    const doc = editor.getJSON();
+    await revise({ body: serializeDocument(doc), mentions: mentionedAgents(doc) });
+    toast(t("conversation.revise.edited", { tone }), { undo: () => attempt(() => revise({ body: previous })) });
+  }, close);
   const submit = () => isEmpty || save.isPending || save.mutate();
 
   function onKeyDown(event: KeyboardEvent): boolean {

@@ -7,14 +7,20 @@ export class ApiError extends Error {
   readonly code: string;
   /** The HTTP status. Network and WebSocket errors have none. */
   readonly status: number | undefined;
-  /** The invalid fields of the request body. */
+  /** The invalid fields of the request body, or a more specific cause, such as the `reason` of an error frame. */
   readonly errors: Schemas["FieldProblem"][];
 
-  constructor({ code = "internal", detail, status, errors = [] }: Partial<Schemas["Problem"]>) {
+  constructor({
+    code = "internal",
+    detail,
+    status,
+    errors = [],
+    reason,
+  }: Partial<Schemas["Problem"]> & { reason?: string | null }) {
     super(detail ?? code);
     this.code = code;
     this.status = status;
-    this.errors = errors;
+    this.errors = reason ? [{ pointer: "", code: reason, detail: this.message }] : errors;
   }
 
   /** Whether the cluster was unreachable or busy, as opposed to refusing the request. */

@@ -1,7 +1,7 @@
 //! The errors of commands and queries, each with a stable code and an HTTP status for clients.
 
 use routing::ids::{Millis, ObjectId};
-use routing::rejection::{CHANNEL_NOT_SERVED, Rejection};
+use routing::rejection::Rejection;
 
 use crate::clock::written;
 
@@ -106,8 +106,6 @@ impl EngineError {
     /// Returns the stable, machine-readable error code that clients receive, such as `no_leader`.
     pub fn code(&self) -> &'static str {
         match self {
-            // Replicas of every release must agree on a rejection, so this code exists only outside the state machine.
-            Self::Rejected(Rejection::NoCapacity { why }) if why == CHANNEL_NOT_SERVED => "channel_not_served",
             Self::Rejected(why) => why.code(),
             Self::UnknownTenant => "unknown_tenant",
             Self::NoLeader => "no_leader",

@@ -7,7 +7,7 @@ use cluster::error::{InitError, MembershipError};
 use policy::schema_reader::ValidationError;
 use protocol::access::Denied;
 use protocol::frames::{ErrorFrame, ServerFrame};
-use routing::rejection::Rejection;
+use routing::rejection::{CHANNEL_NOT_SERVED, Rejection};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -39,7 +39,7 @@ pub struct Problem {
     /// A stable, machine-readable error code in snake_case.
     #[schema(example = "unknown_field")]
     pub code: &'static str,
-    /// The invalid fields of the request body. Absent if the error does not concern specific fields.
+    /// The invalid fields of the request body, or a more specific cause. Absent if there is neither.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub errors: Vec<FieldProblem>,
     /// The suggested delay before retrying, in milliseconds, or `None` if a retry would not help.
@@ -51,7 +51,7 @@ pub struct Problem {
 /// A validation error in one field of a request body.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct FieldProblem {
-    /// A JSON Pointer (RFC 6901) to the invalid field.
+    /// A JSON Pointer (RFC 6901) to the invalid field. It is empty if the cause is the request as a whole.
     #[schema(example = "/message/text")]
     pub pointer: String,
     /// A stable, machine-readable code, such as `missing_field`. For `policy_rejected`, it is that of the routing check.
@@ -146,6 +146,14 @@ impl From<EngineError> for Problem {
             return Self::no_such_conversation();
         }
         let mut problem = Self::new(status, error.code(), error.to_string());
+        // Clients of release 1.0 expect `no_capacity`, so the specific code is only an addition.
+        if matches!(&error, EngineError::Rejected(Rejection::NoCapacity { why }) if why == CHANNEL_NOT_SERVED) {
+            problem.errors.push(FieldProblem {
+                pointer: String::new(),
+                code: "channel_not_served",
+                detail: problem.detail.clone(),
+            });
+        }
         problem.retry_after_ms = match error {
             EngineError::Overloaded { retry_after_ms } | EngineError::RequestQuotaExceeded { retry_after_ms } => {
                 Some(retry_after_ms.max(10))
@@ -185,9 +193,11 @@ impl From<Denied> for Problem {
 impl Problem {
     /// Converts the error to a WebSocket `error` frame. `id` is that of the client's frame, if it could be parsed.
     pub fn frame(self, id: Option<u64>) -> ServerFrame {
+        let specific = self.errors.first().filter(|first| first.code != self.code);
         ServerFrame::Error(ErrorFrame {
             id,
             code: self.code.to_owned(),
+            reason: specific.map(|first| first.code.to_owned()),
             detail: self.detail,
             retry_after_ms: self.retry_after_ms,
         })

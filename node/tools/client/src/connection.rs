@@ -509,6 +509,7 @@ fn too_large(id: u64, bytes: usize) -> ErrorFrame {
     ErrorFrame {
         id: Some(id),
         code: "too_large".to_owned(),
+        reason: None,
         detail: format!("the frame is {bytes} bytes long, but the limit is {FRAME_MAX_BYTES} bytes"),
         retry_after_ms: None,
     }

@@ -299,6 +299,7 @@ mod tests {
         let again = ErrorFrame {
             id: Some(9),
             code: "no_leader".into(),
+            reason: None,
             detail: String::new(),
             retry_after_ms: Some(50),
         };
@@ -329,6 +330,7 @@ mod tests {
         let error = ErrorFrame {
             id: Some(1),
             code: "wrong_state".into(),
+            reason: None,
             detail: "closed".into(),
             retry_after_ms: None,
         };

@@ -18,6 +18,7 @@ import {
 import { t } from "@/i18n";
 import { api } from "./client";
 import { getConnection, onFrame } from "./connection";
+import { specificCode } from "./errors";
 import { keys, queryClient, refresh, refreshLists, STALE_MS, whenVisible } from "./queries";
 import { getSession } from "./user";
 import { findWatched, isWatched, rereadWatched, watchChanged } from "./watches";
@@ -201,7 +202,7 @@ export async function updateConversation(id: string, update: ConversationUpdate,
   });
   const conversation = await latest(id, unwrap(request)).catch((error: unknown) => {
     const isForUser = "assignee" in update ? update.assignee === getSession().agent : isOwn;
-    if (!(isForUser && error instanceof ApiError && error.code === "no_capacity")) throw error;
+    if (!(isForUser && error instanceof ApiError && specificCode(error) === "no_capacity")) throw error;
     throw new ApiError({ code: "own_capacity", detail: error.message });
   });
   cacheConversation(conversation);

@@ -22,7 +22,13 @@ test.each([
     /^リクエストは受け付けられませんでした: 「a new sentence」（原文）$/,
   ],
   ["a name is not marked as a description", { code: "file_lost", detail: "my file.pdf" }, /^(?!.*原文).*my file\.pdf/],
-  ["the code alone selects the message", { code: "channel_not_served", detail: "reworded" }, /^このチャネルは[^a-z]+$/],
+  [
+    "the code of the cause selects the message",
+    { code: "no_capacity", errors: [{ pointer: "", code: "channel_not_served", detail: "reworded" }] },
+    /^このチャネルは[^a-z]+$/,
+  ],
+  ["a frame's reason selects the message", { code: "no_capacity", reason: "channel_not_served" }, /^このチャネルは/],
+  ["an agent without such a cause is busy", { code: "no_capacity" }, /上限/],
 ])("in Japanese, %s", (_name, problem, expected) => {
   expect(errorMessage(new ApiError(problem))).toMatch(expected);
 });

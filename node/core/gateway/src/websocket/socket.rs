@@ -687,6 +687,7 @@ impl Socket {
                 self.out.push(&ServerFrame::Error(ErrorFrame {
                     id,
                     code: code.to_owned(),
+                    reason: None,
                     detail,
                     retry_after_ms: None,
                 }));

@@ -398,6 +398,9 @@ pub struct ErrorFrame {
     pub id: Option<u64>,
     /// A stable, machine-readable error code, such as `stale_epoch`.
     pub code: String,
+    /// A more specific stable code, such as `channel_not_served` for `no_capacity`. Absent for most errors.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
     /// A human-readable description of the error.
     pub detail: String,
     /// The delay in milliseconds after which the client should resend the frame with the same `number`. Absent if the

@@ -39,7 +39,7 @@ async fn backlog_metrics_separate_unassigned_email_from_chats() {
 }
 
 #[tokio::test]
-async fn an_agent_who_lacks_the_channel_is_not_reported_as_busy() {
+async fn an_agent_who_lacks_the_channel_is_refused_with_the_code_of_release_1_0_and_a_specific_one() {
     let rig = crate::tests::rig().await;
     let settings = routing::settings::AgentSettings {
         name: "bert".to_owned(),
@@ -50,7 +50,17 @@ async fn an_agent_who_lacks_the_channel_is_not_reported_as_busy() {
     rig.post("/v1/me/sign-in", &agent("bert"), json!({})).await.ok();
     let chat = rig.waiting_conversation().await;
     let refused = patch(&rig, &chat, &supervisor(), json!({"assignee": BERT})).await;
-    assert_eq!(refused.problem(), (409, "channel_not_served"));
+    assert_eq!(refused.problem(), (409, "no_capacity"));
+    assert_eq!(refused.json["errors"][0]["code"], "channel_not_served");
+    let body = json!({"conversations": [chat], "update": {"assignee": BERT}});
+    let bulk = rig.post("/v1/conversations/bulk", &supervisor(), body).await.ok();
+    assert_eq!(bulk["results"][0]["error"]["errors"], refused.json["errors"]);
+
+    let why = routing::rejection::CHANNEL_NOT_SERVED.into();
+    let error = runtime::error::EngineError::Rejected(routing::rejection::Rejection::NoCapacity { why });
+    let frame = json!(runtime::problem::Problem::from(error).frame(None));
+    assert_eq!(frame["code"], "no_capacity");
+    assert_eq!(frame["reason"], "channel_not_served");
 }
 
 #[tokio::test]

@@ -234,9 +234,14 @@ pub async fn put(
     let RequestKey { instance, number } = RequestKey::own();
     let key = admin.within(tenant).key(instance, number);
     state.backend.put_tenant(tenant, Some(key), name).await?;
-    // This also completes a creation that was interrupted.
-    if workspace::is_unused(&state, tenant).await? {
+    // In every release, the data key is the last step of a creation. A retry therefore completes one that was
+    // interrupted, and a tenant that release 1.0 created keeps its defaults.
+    state.backend.refresh_metadata().await?;
+    let is_complete = state.backend.metadata().data_keys.contains_key(&tenant);
+    if !is_complete && workspace::is_unused(&state, tenant).await? {
         workspace::mark_as_new(&state, tenant).await?;
     }
+    // Created now, so that it has reached every node by the time that the first secret is read.
+    state.backend.ensure_data_key(tenant).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -320,11 +320,7 @@ impl Backend for Engine {
         key: Option<IdempotencyKey>,
         name: String,
     ) -> BoxFuture<'_, Result<(), EngineError>> {
-        Box::pin(async move {
-            Engine::put_tenant(self, tenant, key, name).await?;
-            // Created now, so that it has reached every node by the time that the first secret is read.
-            self.ensure_data_key(tenant).await.map(drop)
-        })
+        Box::pin(Engine::put_tenant(self, tenant, key, name))
     }
 
     fn keyring(&self) -> &Keyring {

@@ -161,17 +161,22 @@ async fn the_role_is_refused_until_the_upgrade_is_finalized() {
 #[tokio::test]
 async fn only_a_new_workspace_makes_the_role_its_default() {
     let rig = super::rig().await;
-    // Each tenant is created or renamed at this log version.
+    let interrupted = rig.state.backend.put_tenant(TenantId(10), None, "shop".to_owned());
+    interrupted.await.unwrap();
+    // Each tenant is created or renamed at this log version, and renamed again at the current one.
     for (tenant, version, expected) in [
         (OWN_TENANT, None, "agent"),
         (TenantId(8), Some(1), "agent"),
         (TenantId(9), None, SHARED_INBOX_AGENT),
+        (TenantId(10), None, SHARED_INBOX_AGENT),
     ] {
         let base = format!("/v1/admin/tenants/{tenant}");
         *rig.node.older_version.lock() = version;
         let created = rig.admin("PUT", &base, Some(json!({"name": "shop"}))).await;
         assert_eq!(created.status, 204, "{}", created.text);
         *rig.node.older_version.lock() = None;
+        let renamed = rig.admin("PUT", &base, Some(json!({"name": "store"}))).await;
+        assert_eq!(renamed.status, 204, "{}", renamed.text);
         let role_after = async |id: u128, body: Value| {
             let member = format!("{base}/agents/{}", AgentId(id));
             rig.admin("PUT", &member, Some(body)).await.ok();

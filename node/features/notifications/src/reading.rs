@@ -7,7 +7,7 @@ use channels::push::preview;
 use engine::http::caller::author_identity;
 use engine::message_text::text_and_choices;
 use engine::notifications::NotificationKind as Kind;
-use engine::service::workspace;
+use engine::service::{display_names, workspace};
 use engine::{AppState, query};
 use protocol::access::{Identity, Permission};
 use protocol::frames::Text;
@@ -160,10 +160,14 @@ impl Member {
         };
         let title = text(language, key.as_str().unwrap_or_default());
         let title = title.replace("{name}", &name.unwrap_or_else(|| text(language, "someone")));
+        let mut detail = item.detail.clone();
+        if let (Kind::SlaWarning | Kind::SlaBreach, Some(policy)) = (item.kind, &item.detail) {
+            detail = display_names::get(state, tenant, "sla", policy).await?.or(detail);
+        }
         Ok(Wording {
             title: one_line(item.title.as_deref().unwrap_or(&title)),
             context,
-            text: item.detail.as_deref().or(quoted.as_deref()).map(one_line),
+            text: detail.as_deref().or(quoted.as_deref()).map(one_line),
             path: item.path.clone().unwrap_or(path),
         })
     }

@@ -325,6 +325,10 @@ async fn the_assignee_is_notified_of_an_sla_at_risk_and_then_of_its_breach() {
             json!([kind, "Gold", false])
         );
     }
+    let rename = json!({"changes": [{"kind": "display_name", "name": "sla/Gold", "resource": {"text": "Premium"}}]});
+    let resources = format!("/v1/admin/tenants/{OWN_TENANT}/resources");
+    rig.admin("POST", &resources, Some(rename)).await.ok();
+    assert_eq!(fixture.bell(&aiko).await[0]["text"], "Premium");
     assert_eq!(fixture.unread(&agent("bert")).await, json!([]));
 }
 

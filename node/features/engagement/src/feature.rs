@@ -10,6 +10,7 @@ use engine::service::privacy::EntryRedactor;
 use engine::service::profiles::PERSONAL_RESPONSES;
 use engine::service::subjects::{About, Export, Retention, Store, StoredKind};
 use engine::{AppState, Feature};
+use files::routes::CopyFinder;
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::canned_responses::{self, attachments};
@@ -28,6 +29,7 @@ impl Feature for EngagementFeature {
     fn install(&self, extensions: &mut Extensions) {
         extensions.insert(Integrations::default());
         extensions.insert(EntryRedactor(redact::redact_whole));
+        extensions.insert(CopyFinder(split::copies_of_file));
     }
 
     fn dependencies(&self) -> Vec<Dependency> {

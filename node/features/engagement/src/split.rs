@@ -3,7 +3,7 @@
 //! A transcript never loses an entry, and each conversation has its own keys. The new conversation therefore gets a copy
 //! of the message and its files, and a [`ConversationSplit`] entry in each transcript links the two. The new
 //! conversation derives from the old one, whose erasure and legal holds reach it. Redaction finds the other copies of an
-//! entry with [`copies_of`].
+//! entry with [`copies_of`], and deletion those of a file with [`copies_of_file`].
 
 use axum::extract::State;
 use engine::feature::{Audience, EntryType};
@@ -16,12 +16,14 @@ use engine::service::records::Transaction;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, routes};
 use files::email::{EmailFile, EmailFileKind};
+use futures::future::BoxFuture;
 use policy::rules::RoutingOverrides;
 use protocol::access::{Action, Identity, permit_on};
 use protocol::attribute::{Attributes, reserved};
 use protocol::frames::Text;
 use routing::command::{Author, STAFF_ATTRIBUTES, TicketOrigin, Value};
 use routing::conversation::email::Email;
+use routing::conversation::files::FileHead;
 use routing::event::{ConversationView, Entry, EntryKind};
 use routing::ids::{AgentId, ConversationId, FileId, Seq, TenantId};
 use runtime::problem::Problem;
@@ -124,8 +126,8 @@ fn is_inherited(name: &str) -> bool {
 /// original stays in its transcript. A `split` entry in each conversation refers to the other. The customer cannot see
 /// the new conversation and is sent nothing until staff reply in it. An email reply then answers the moved email.
 ///
-/// Redacting either copy redacts both. Erasing this conversation also erases the new one, or only redacts the copy if the
-/// two no longer have the same contact. If the request fails while it copies the files, repeat it with the same
+/// Redacting or deleting either copy affects both. Erasing this conversation also erases the new one, or only redacts the
+/// copy if the two no longer have the same contact. If the request fails while it copies the files, repeat it with the same
 /// `Idempotency-Key`.
 ///
 /// # Errors
@@ -315,4 +317,37 @@ pub(crate) async fn copies_of(
         }
     }
     Ok(copies)
+}
+
+/// Implements [`files::routes::CopyFinder`]. It follows the IDs of files, because the HTML of an email has no entry.
+pub(crate) fn copies_of_file<'a>(
+    state: &'a AppState,
+    tenant: TenantId,
+    head: &'a FileHead,
+) -> BoxFuture<'a, Result<Vec<FileHead>, Problem>> {
+    Box::pin(async move {
+        let (mut pending, mut seen) = (vec![(head.conversation, head.file)], vec![head.conversation]);
+        let mut copies = Vec::new();
+        while let Some((id, file)) = pending.pop() {
+            if state.query(tenant, query::Conversation(id)).await?.is_none() {
+                continue;
+            }
+            if id != head.conversation
+                && let Some(FileState::Whole(copy)) = state.query(tenant, query::File(file)).await?
+                && copy.conversation == id
+            {
+                copies.push(copy);
+            }
+            let entries = privacy::entries(state, tenant, id).await?;
+            for link in entries.iter().filter_map(|it| ConversationSplit::from_entry(&it.kind)) {
+                if let Some(Copied::File(there)) = Copied::File(file).across(id, &link)
+                    && !seen.contains(&link.other)
+                {
+                    seen.push(link.other);
+                    pending.push((link.other, there));
+                }
+            }
+        }
+        Ok(copies)
+    })
 }

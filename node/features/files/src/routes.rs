@@ -23,6 +23,7 @@ use engine::service::request_key::RequestKey;
 use engine::service::signed::{SignedToken, tenant_of};
 use engine::store::tables::{Cipher, FileRef};
 use engine::{AppState, Reply, routes};
+use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use protocol::access::{Action, Identity, Permission};
 use protocol::token::unix_now_s;
@@ -922,16 +923,24 @@ fn file_owner(tenant: TenantId, head: &FileHead) -> FileRef {
     }
 }
 
+/// Finds the copies of a file in other conversations, which are deleted with it. The feature that makes them installs it.
+#[derive(Clone, Copy)]
+pub struct CopyFinder(pub FindCopies);
+
+/// The function of a [`CopyFinder`].
+pub type FindCopies = for<'a> fn(&'a AppState, TenantId, &'a FileHead) -> BoxFuture<'a, Result<Vec<FileHead>, Problem>>;
+
 /// Deletes a file or cancels an upload.
 ///
-/// Supervisors can delete a file's contents. Its entry remains in the transcript. Any caller can cancel their own
+/// Supervisors can delete a file's contents. Its entry remains in the transcript. A file that was moved to a new
+/// conversation is deleted in both. Any caller can cancel their own
 /// unfinished upload (tus 1.0 termination), or delete a file that they staged and have not sent.
 ///
 /// # Errors
 ///
 /// - 403 `forbidden` if the file is finished and the caller is not a supervisor.
 /// - 404 `unknown_file` if the file does not exist or is not visible to the caller.
-/// - 409 `legal_hold` if the file's conversation is under a legal hold.
+/// - 409 `legal_hold` if the conversation of the file or of a copy is under a legal hold.
 /// - 503 `file_store_unavailable` if the object store is unavailable.
 #[utoipa::path(
     delete, path = "/v1/files/{file}", tag = "files",
@@ -967,10 +976,25 @@ pub async fn remove(
             if !head.staged || head.by != identity.principal() {
                 identity.require(Permission::DataErase)?;
             }
-            delete_file(&state, &identity, &head).await?;
+            Box::pin(delete_with_copies(&state, &identity, head)).await?;
         }
     }
     Ok(with_tus_headers(StatusCode::NO_CONTENT, []))
+}
+
+async fn delete_with_copies(state: &AppState, identity: &Identity, head: FileHead) -> Result<(), Problem> {
+    let mut files = match state.extensions.get::<CopyFinder>().copied() {
+        Some(CopyFinder(find_copies)) if !head.staged => find_copies(state, identity.tenant, &head).await?,
+        _ => Vec::new(),
+    };
+    // The file itself comes last, so that an interrupted request can be retried.
+    files.push(head);
+    let affected = Vec::from_iter(files.iter().map(|file| HoldTarget::Conversation(file.conversation)));
+    must_not_be_held(state, identity.tenant, &affected).await?;
+    for file in &files {
+        delete_file(state, identity, file).await?;
+    }
+    Ok(())
 }
 
 /// Deletes a finished file on behalf of `identity`, and records that in the audit log. It does not check access.

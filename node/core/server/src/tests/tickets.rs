@@ -248,6 +248,37 @@ async fn a_split_copies_the_message_and_its_files_and_redaction_and_erasure_reac
 }
 
 #[tokio::test]
+async fn deleting_a_file_deletes_it_on_every_side_of_its_splits_unless_one_is_held() {
+    let (rig, ann, aiko, sue) = (rig().await, customer("ann"), agent("aiko"), supervisor());
+    let (id, _) = rig.assigned_conversation().await;
+    let seq = say(&rig, &id, &ann, "My passport").await;
+    let upload = format!("{}/files?name=passport.txt", path(&id));
+    assert_eq!(send(&rig, "POST", &upload, &ann, &[], b"a scan").await.status(), 201);
+    let (url, mut ids) = (format!("{}/entries/{seq}/split", path(&id)), vec![id.clone()]);
+    for _ in 0..2 {
+        let split = rig.post(&url, &aiko, json!({})).await.ok();
+        ids.push(split["id"].as_str().unwrap().to_owned());
+    }
+    let mut files = Vec::new();
+    for one in &ids {
+        let file = entries(&rig, one, &aiko, "file").await.remove(0);
+        files.push(format!("/v1/files/{}", file["file"].as_str().unwrap()));
+    }
+
+    let hold = format!("{}/hold", path(&ids[2]));
+    rig.call("PUT", &hold, &sue, json!({"reason": "case 7"})).await.ok();
+    assert_eq!(send(&rig, "DELETE", &files[1], &sue, &[], b"").await.status(), 409);
+    for file in &files {
+        assert_eq!(rig.get(file, &aiko).await.text, "a scan");
+    }
+    rig.call("DELETE", &hold, &sue, json!({})).await.ok();
+    assert_eq!(send(&rig, "DELETE", &files[1], &sue, &[], b"").await.status(), 204);
+    for file in &files {
+        assert_eq!(rig.get(file, &aiko).await.problem(), (404, "unknown_file"));
+    }
+}
+
+#[tokio::test]
 async fn a_split_that_went_to_another_customer_loses_only_its_copies_in_an_erasure() {
     let (rig, ann, aiko, sue) = (rig().await, customer("ann"), agent("aiko"), supervisor());
     let (id, _) = rig.assigned_conversation().await;

@@ -1,7 +1,19 @@
-import { checkScreen, DESKTOP, expect, type Locator, PHONE, seedInbox, test } from "./support";
+import { checkScreen, DESKTOP, expect, type Locator, type Page, PHONE, seedInbox, test } from "./support";
 import { agentInbox } from "./support/inbox";
 
 const widthOf = async (element: Locator) => Math.round((await element.boundingBox())?.width ?? 0);
+
+/** Returns the visible links of views that are shortened or reach beyond their row. */
+const cutViews = (page: Page) =>
+  page.locator("[data-view]:visible").evaluateAll((links) =>
+    links
+      .filter((link) => {
+        const end = link.parentElement?.getBoundingClientRect().right ?? 0;
+        const isShortened = [...link.querySelectorAll("span")].some((part) => part.scrollWidth > part.clientWidth);
+        return isShortened || link.getBoundingClientRect().right > end + 1;
+      })
+      .map((link) => link.textContent),
+  );
 
 test("the conversation gets most of the window, and the panes can be resized", async ({ workspace, mia, open }) => {
   const { featured } = await seedInbox(workspace);
@@ -58,6 +70,7 @@ test("the views take one row, in the order that the user chooses", async ({ work
   expect(new Set(tops).size).toBe(1);
   await agentInbox(page).openView("Open work");
   await expect(views.last()).toHaveAttribute("aria-current", "page");
+  await expect.poll(() => cutViews(page)).toEqual([]);
 
   await page.getByRole("button", { name: "View options" }).click();
   await page.getByRole("menuitem", { name: "Reorder views" }).click();
@@ -72,6 +85,10 @@ test("the views take one row, in the order that the user chooses", async ({ work
   const japanese = await open(mia, "/inbox/all", { locale: "ja-JP" });
   await expect(japanese.getByRole("link", { name: /^すべて \d/ })).toBeVisible();
   await checkScreen(japanese, "views-ja", { sizes: [DESKTOP] });
+  await japanese.goto("/inbox/mentions");
+  await japanese.getByRole("separator").first().press("Home");
+  await expect(japanese.locator("[data-view=mentions]")).toBeVisible();
+  await expect.poll(() => cutViews(japanese)).toEqual([]);
 });
 
 test("an email team sorts, selects and reads in the table", async ({ workspace, mia, open }) => {

@@ -83,11 +83,18 @@ interface ViewTabsProps {
   onCreate: () => void;
 }
 
-/** Hides the links that have wrapped out of the row, so that the keyboard skips them too. */
-function hideOverflow(row: HTMLElement): void {
-  const links = [...row.querySelectorAll("a")];
-  const top = links[0]?.offsetTop ?? 0;
-  for (const link of links) link.toggleAttribute("data-overflow", link.offsetTop > top);
+/** Keeps the link of the open view, and the first of the others that fit beside it in full. Hides the rest. */
+function hideOverflow(row: HTMLElement, current: string): void {
+  const links = [...row.querySelectorAll("a")].map((link) => ({
+    link,
+    width: link.getBoundingClientRect().width,
+    isOpen: link.dataset.view === current,
+  }));
+  let room = row.getBoundingClientRect().width - (links.find(({ isOpen }) => isOpen)?.width ?? 0);
+  for (const { link, width, isOpen } of links) {
+    if (!isOpen) room -= width;
+    link.toggleAttribute("data-overflow", !isOpen && room <= 0);
+  }
 }
 
 /** The folded form of `ViewNav`: one row with the main views and those that have work in them, and a menu with all. */
@@ -99,7 +106,7 @@ export function ViewTabs({ current, isMenuOpen, onMenuOpenChange, onCreate }: Vi
   useLayoutEffect(() => {
     const element = row.current;
     if (!element) return;
-    const observer = new ResizeObserver(() => hideOverflow(element));
+    const observer = new ResizeObserver(() => hideOverflow(element, current));
     for (const part of [element, ...element.children]) observer.observe(part);
     return () => observer.disconnect();
   });

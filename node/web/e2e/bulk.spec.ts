@@ -68,6 +68,24 @@ test("one reply reaches each selected customer once, and names who cannot get it
   expect(whatsapp.sent).toEqual([]);
 });
 
+test("the command menu assigns and resolves the selected conversations", async ({ workspace, mia, open }) => {
+  const { id } = await workspace.email({ name: "Ann Lee", subject: "Mug", text: "Broken." });
+  await workspace.email({ name: "Bob Ray", subject: "Pot", text: "Broken." });
+  const { page, rows, dialog, option } = agentInbox(await open(mia, "/inbox/all"));
+  async function run(action: string) {
+    await expect(rows).toHaveCount(2);
+    await selectAll(page);
+    await page.keyboard.press("Control+k");
+    await dialog.getByRole("combobox").fill(action);
+    await page.getByRole("menuitem", { name: `${action} (2 conversations)` }).click();
+  }
+  await run("Assign");
+  await option("Mia Berg").click();
+  await expect.poll(async () => (await mia.conversation(id)).assignee).toBe(await mia.id());
+  await run("Resolve");
+  await expect(rows).toHaveCount(0);
+});
+
 test("a macro runs on the selected conversations", async ({ workspace, mia, open }) => {
   await workspace.load(MACRO);
   const emails = [

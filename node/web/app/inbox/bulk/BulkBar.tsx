@@ -3,8 +3,10 @@ import {
   AlarmClock,
   Check,
   Ellipsis,
+  Flag,
   Hourglass,
   Lock,
+  type LucideIcon,
   MailOpen,
   MessageSquareDot,
   OctagonAlert,
@@ -22,7 +24,7 @@ import { AssigneePicker, SnoozeMenu, TagPicker } from "@/conversation/pickers";
 import { setUnread } from "@/conversation/unread";
 import { useCan, useResources } from "@/data";
 import { t } from "@/i18n";
-import { useCommands } from "@/navigation/commands";
+import { type Command, useCommands } from "@/navigation/commands";
 import {
   Button,
   ConfirmDialog,
@@ -43,15 +45,18 @@ import type { Selection } from "./useSelection";
 
 const ENDINGS = { resolve: { status: "resolved" }, spam: { spam: true } } as const;
 type Ending = keyof typeof ENDINGS;
+type PickerName = "assign" | "tag" | "snooze";
 const DIALOG_ICONS = { reply: Reply, note: Lock, macro: Zap };
 
 /** The actions for the selected conversations. */
 export function BulkBar({ selection }: { selection: Selection }) {
   const conversations = [...selection.selected.values()];
   const [confirming, setConfirming] = useState<Ending>();
+  const [picking, setPicking] = useState<PickerName>();
   const toolbar = useRef<HTMLDivElement>(null);
   const liveCount = conversations.filter(({ live, status }) => live && status !== "resolved").length;
   const areResolved = conversations.every(({ status }) => status === "resolved");
+  const areQuarantined = conversations.every(({ quarantine }) => quarantine);
   const areSpam = conversations.every(({ spam }) => spam);
   const commonTags = (conversations[0]?.tags ?? []).filter((tag) =>
     conversations.every(({ tags }) => tags?.includes(tag)),
@@ -66,6 +71,10 @@ export function BulkBar({ selection }: { selection: Selection }) {
   }
   // Undo cannot bring back a customer who has left a chat or call.
   const end = (ending: Ending) => (liveCount > 0 ? setConfirming(ending) : run(ending, ENDINGS[ending]));
+  const release = () => run("release", { status: "open" });
+  const reopen = () => run("reopen", { status: "open", spam: false });
+  const reopenLabel = t(areSpam ? "inbox.bulk.notSpam" : "inbox.bulk.reopen");
+  const markPending = () => run("update", { status: "pending" });
 
   // As in a mail client, a selection with any unread conversation is marked as read.
   const marking = conversations.some(({ unread }) => unread) ? "markRead" : "markUnread";
@@ -91,8 +100,36 @@ export function BulkBar({ selection }: { selection: Selection }) {
       run: () => useBulk.setState({ dialog: { kind, conversations, selection } }),
     }));
 
+  // The count tells these commands from those of the open conversation.
+  const command = (id: string, action: string, icon: LucideIcon, start: () => unknown): Command => ({
+    id: `inbox.bulk.${id}`,
+    label: t("inbox.bulk.command", { action, count: conversations.length }),
+    group: t("inbox.bulk.label"),
+    icon,
+    run: start,
+  });
+  const markIcon = marking === "markRead" ? MailOpen : MessageSquareDot;
+  const statusCommands = areQuarantined
+    ? [command("release", t("conversation.action.release"), ShieldCheck, release)]
+    : areResolved
+      ? [command("reopen", reopenLabel, RotateCcw, reopen)]
+      : [
+          command("mark", t(`conversation.action.${marking}`), markIcon, () => attempt(mark)),
+          command("snooze", t("inbox.bulk.snooze"), AlarmClock, () => setPicking("snooze")),
+          command("resolve", t("inbox.bulk.resolve"), Check, () => end("resolve")),
+        ];
+
   useCommands([
+    command("assign", t("inbox.bulk.assign"), UserRound, () => setPicking("assign")),
+    command("tag", t("inbox.bulk.tag"), Tag, () => setPicking("tag")),
+    ...statusCommands,
     ...dialogs,
+    ...PRIORITIES.map((priority) => {
+      const action = t("conversation.command.priority", { name: priorityLabel(priority) });
+      return { ...command(`priority.${priority}`, action, Flag, () => run("update", { priority })), searchOnly: true };
+    }),
+    ...(areResolved ? [] : [command("pending", t("conversation.action.pending"), Hourglass, markPending)]),
+    ...(areSpam ? [] : [command("spam", t("conversation.action.spam"), OctagonAlert, () => end("spam"))]),
     {
       id: "inbox.bulk",
       label: t("inbox.command.bulk"),
@@ -103,16 +140,24 @@ export function BulkBar({ selection }: { selection: Selection }) {
     },
   ]);
 
+  const opening = (name: PickerName) => ({
+    isOpen: picking === name,
+    onOpenChange: (isOpen: boolean) => setPicking(isOpen ? name : undefined),
+  });
   const look = { variant: "ghost", className: styles.action } as const;
   return (
     <>
       <Toolbar ref={toolbar} aria-label={t("inbox.bulk.label")} className={styles.bar}>
-        <AssigneePicker onChange={(assignee) => run(assignee ? "assign" : "unassign", { assignee })}>
+        <AssigneePicker
+          {...opening("assign")}
+          onChange={(assignee) => run(assignee ? "assign" : "unassign", { assignee })}
+        >
           <Button {...look} icon={UserRound}>
             {t("inbox.bulk.assign")}
           </Button>
         </AssigneePicker>
         <TagPicker
+          {...opening("tag")}
           value={commonTags}
           onToggle={(tag, isOn) => run("update", isOn ? { add_tags: [tag] } : { remove_tags: [tag] })}
         >
@@ -120,25 +165,28 @@ export function BulkBar({ selection }: { selection: Selection }) {
             {t("inbox.bulk.tag")}
           </Button>
         </TagPicker>
-        {conversations.every(({ quarantine }) => quarantine) ? (
-          <Button {...look} icon={ShieldCheck} onPress={() => run("release", { status: "open" })}>
+        {areQuarantined ? (
+          <Button {...look} icon={ShieldCheck} onPress={release}>
             {t("conversation.action.release")}
           </Button>
         ) : areResolved ? (
-          <Button {...look} icon={RotateCcw} onPress={() => run("reopen", { status: "open", spam: false })}>
-            {t(areSpam ? "inbox.bulk.notSpam" : "inbox.bulk.reopen")}
+          <Button {...look} icon={RotateCcw} onPress={reopen}>
+            {reopenLabel}
           </Button>
         ) : (
           <>
             <Button
               {...look}
-              icon={marking === "markRead" ? MailOpen : MessageSquareDot}
+              icon={markIcon}
               aria-label={t(`conversation.action.${marking}`)}
               onPress={() => attempt(mark)}
             >
               {t(`inbox.bulk.${marking}`)}
             </Button>
-            <SnoozeMenu onSnooze={(until) => run("snooze", { status: "snoozed", snoozed_until_ms: until })}>
+            <SnoozeMenu
+              {...opening("snooze")}
+              onSnooze={(until) => run("snooze", { status: "snoozed", snoozed_until_ms: until })}
+            >
               <Button {...look} icon={AlarmClock}>
                 {t("inbox.bulk.snooze")}
               </Button>
@@ -172,7 +220,7 @@ export function BulkBar({ selection }: { selection: Selection }) {
             </MenuSection>
             {!areSpam && <MenuSeparator />}
             {!areResolved && (
-              <MenuItem icon={Hourglass} onAction={() => run("update", { status: "pending" })}>
+              <MenuItem icon={Hourglass} onAction={markPending}>
                 {t("conversation.action.pending")}
               </MenuItem>
             )}

@@ -37,6 +37,25 @@ async function reopen(page: Page, path: string, meanwhile: () => Promise<unknown
 test.describe("without the server", () => {
   test.use({ nodes: 1 });
 
+  test("an old copy is not shown, although the user was connected since", async ({ cluster, workspace, mia, open }) => {
+    const lid = await workspace.email({ subject: "Broken teapot", text: "The lid arrived cracked." });
+    await mia.update(lid.id, { assignee: await mia.id() });
+    const page = await open(mia, lid.path, { account: true });
+    await expectInstalled(page);
+    await expect.poll(() => cachedText(page, "/copy")).toContain("cracked");
+    await cluster.node(1).kill();
+    await expect(page.locator("[data-connection]")).not.toBeEmpty();
+    await page.evaluate(async () => {
+      const cache = await caches.open("kaiwa:copy");
+      const copy = await (await cache.match("/copy"))?.json();
+      await cache.put("/copy", Response.json({ ...copy, at: copy.at - 25 * 3_600_000 }));
+    });
+    const next = await reopen(page, "/inbox/mine", async () => {});
+    await expect(next.locator("[data-connection]")).toContainText("No connection.");
+    await expect.poll(() => cachedText(next, "/copy")).not.toContain("cracked");
+    await expect(next.locator("body")).not.toContainText(/Conversations as of|Broken teapot/);
+  });
+
   test("an agent reads, answers and resolves, and it all arrives later", async ({ cluster, workspace, mia, open }) => {
     const lid = await workspace.email({ subject: "Broken teapot", text: "The lid arrived cracked." });
     const parcel = await workspace.message({ from: "+447400123456", text: "Where is my parcel?" });

@@ -23,6 +23,8 @@ import type { View } from "@/inbox/views/queries";
 
 const PATH = "/copy";
 const SAVE_DELAY_MS = 1000;
+/** How often an unchanged copy is saved again, to record that it is still current. */
+const RENEW_MS = 5 * 60_000;
 /** Nothing tells an offline device that a conversation was erased or that its user's access has ended. */
 const MAX_AGE_MS = 86_400_000;
 const CONVERSATIONS_MAX = 100;
@@ -45,6 +47,8 @@ interface Copied {
 
 interface Copy {
   owner: string;
+  /** When it was last known to be current, in Unix milliseconds on this computer's clock. */
+  at: number;
   settings: [QueryKey, unknown][];
   conversations: Copied[];
 }
@@ -97,6 +101,7 @@ export async function keepCopy(): Promise<void> {
     const known = (key: QueryKey) => copy?.settings.find(([other]) => String(other) === String(key))?.[1];
     copy = {
       owner: storageKey(""),
+      at: Date.now(),
       settings: SETTINGS.map((key) => [key, queryClient.getQueryData(key) ?? known(key)]),
       conversations: latest.flatMap((view) =>
         copyOf(view, before.get(view.conversation), replies.get(view.conversation)),
@@ -123,14 +128,15 @@ export async function keepCopy(): Promise<void> {
     .subscribe((event) => event.type === "updated" && event.action.type === "success" && onQuery(event.query));
   useTranscripts.subscribe(schedule);
   useAgentState.subscribe(schedule);
+  window.setInterval(schedule, RENEW_MS);
   schedule();
 }
 
 /** Shows the copy until the first connection. */
 export async function restoreCopy(): Promise<void> {
-  const at = readLastUser()?.at ?? 0;
   const copy = globalThis.caches && !getSession().isEmbedded ? await read() : undefined;
   if (!copy || !useOfflineStart.getState()) return;
+  const { at } = copy;
   const isRecent = Date.now() - at < MAX_AGE_MS;
   if (!isRecent) await (await caches.open(COPY_CACHE)).put(PATH, Response.json({ ...copy, conversations: [] }));
   const conversations = isRecent ? copy.conversations : [];

@@ -234,3 +234,22 @@ test("a signed-in customer who left is emailed at the contact's verified address
   await expect(agent.log).toContainText(`Emailed to ${PAULA}`, { timeout: 60_000 });
   await workspace.mailbox.receive(PAULA, "We do.");
 });
+
+test("above a phone's keyboard, the away card leaves room for the last message", async ({ mia, newPage, site }) => {
+  await mia.goOnline();
+  const phone = await newPage({ hasTouch: true, isMobile: true, viewport: { width: 390, height: 800 } });
+  const chat = await CustomerChat.visit(phone, site);
+  await chat.launcher.click();
+  await chat.start("Anyone there?");
+  await chat.shows("You're next in line");
+  await mia.post("/v1/me/sign-out", {});
+  await chat.shows("Leave your email address", "#away");
+  await chat.input.focus();
+  await phone.setViewportSize({ width: 390, height: 360 });
+  await expect(chat.transcript.getByText("Anyone there?")).toBeInViewport();
+  await expect(phone.getByLabel("Email address")).toBeHidden();
+  await phone.setViewportSize({ width: 390, height: 800 });
+  await phone.getByLabel("Email address").focus();
+  await phone.setViewportSize({ width: 390, height: 360 });
+  await expect(phone.getByLabel("Email address")).toBeInViewport();
+});

@@ -18,3 +18,13 @@ test.each([
   },
   30_000,
 );
+
+test("translates what the server writes into a customer's message", async () => {
+  vi.resetModules();
+  vi.stubGlobal("navigator", { languages: ["ja"] });
+  const { describePreview } = await import("./callMarker");
+  const preview = (text: string) => describePreview({ from: "customer", text });
+  expect(preview("[Joined from 2 parts] Hello")).toBe("［2通を結合］ Hello");
+  expect(preview("This email was not imported: the sender is blocked. It is fla")).toMatch(/^このメールは[^a-z]+$/);
+  expect(preview("Hello [Joined from 2 parts]")).toBe("Hello [Joined from 2 parts]");
+}, 30_000);

@@ -4,7 +4,7 @@ import { LayoutTemplate, Sticker } from "lucide-react";
 import { memo, type ReactNode, Suspense } from "react";
 import { errorMessage, useDirectory } from "@/data";
 import { parseBody } from "@/data/body";
-import { describeCallMarker } from "@/data/callMarker";
+import { describeCallMarker, describeJoinedMark } from "@/data/callMarker";
 import { language, t, withCatalogs } from "@/i18n";
 import { lazyPage } from "@/navigation/lazyPage";
 import { Badge, ErrorBoundary } from "@/ui";
@@ -102,7 +102,7 @@ export const MessageBody = memo(function MessageBody({
     ? agents?.map(({ name }) => name).filter((name) => text.includes(`@${name}`))
     : undefined;
   const Text = parts.isMarkdown && !isExternal ? Markdown : PlainText;
-  const content = <Text text={isExternal ? text : describeCallMarker(text)} mentions={mentions} />;
+  const content = <Text text={isExternal ? describeJoinedMark(text) : describeCallMarker(text)} mentions={mentions} />;
   return (
     <>
       {translates && text && !parts.original ? <Translated text={text}>{content}</Translated> : content}

@@ -277,9 +277,10 @@ test("an edit that fails after its editor has closed is reported", async ({ work
   await mia.accept(chat.id);
   await mia.note(chat.id, "Call her");
   const ui = inboxOf(await open(mia, chat.path));
-  const closed = Promise.withResolvers<void>();
+  let respond = () => {};
+  const closed = new Promise<void>((resolve) => (respond = resolve));
   await ui.page.route("**/entries/*", async (route) => {
-    await closed.promise;
+    await closed;
     await route.fulfill({ status: 409, json: { code: "wrong_state" } });
   });
   await ui.choose("Call her", "Edit");
@@ -288,6 +289,6 @@ test("an edit that fails after its editor has closed is reported", async ({ work
   await editor.press("Enter");
   await editor.press("Escape");
   await expect(editor).toHaveCount(0);
-  closed.resolve();
+  respond();
   await expect(ui.page.getByText("this is no longer possible")).toBeVisible();
 });

@@ -64,7 +64,7 @@ export function MessageEditor({ entry: { conversation, seq, content }, tone, onC
     const previous = content.body;
     const doc = editor.getJSON();
     await revise({ body: serializeDocument(doc), mentions: mentionedAgents(doc) });
-    toast(t("conversation.revise.edited", { tone }), { undo: () => attempt(() => revise({ body: previous })) });
+    toast(t("conversation.revise.saved", { tone }), { undo: () => attempt(() => revise({ body: previous })) });
   }, close);
   const submit = () => isEmpty || save.isPending || save.mutate();
 

@@ -1,4 +1,7 @@
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import { IntlMessageFormat } from "intl-messageformat";
+import ts from "typescript";
 import { describe, expect, test } from "vitest";
 import { AREAS, LANGUAGES, readCatalog } from "../../scripts/catalogs";
 
@@ -34,4 +37,30 @@ describe.each(LANGUAGES.filter((tag) => tag !== "en"))("the catalog %s", (langua
     const keys = Object.keys(language === "ja" ? english : translated);
     expect(translated).toEqual(Object.fromEntries(keys.map((key) => [key, english[key]])));
   });
+});
+
+test("a call of `t` with a literal key passes every argument of its message", () => {
+  const app = join(import.meta.dirname, "..");
+  const needed = new Map(
+    AREAS.flatMap((area) =>
+      Object.entries(argumentsByKey(readCatalog("en", area))).map(([key, names]) => [`${area}.${key}`, names] as const),
+    ),
+  );
+  const missing: string[] = [];
+  for (const file of readdirSync(app, { recursive: true, encoding: "utf8" }).filter((name) => /\.tsx?$/.test(name))) {
+    const visit = (node: ts.Node) => {
+      ts.forEachChild(node, visit);
+      if (!ts.isCallExpression(node) || node.expression.getText() !== "t") return;
+      const [key, values] = node.arguments;
+      if (!key || !ts.isStringLiteral(key) || (values && !ts.isObjectLiteralExpression(values))) return;
+      const passed = values?.properties.map(({ name }) => name?.getText()) ?? [];
+      // A spread has no name, and may supply any argument.
+      if (passed.includes(undefined)) return;
+      for (const name of needed.get(key.text) ?? []) {
+        if (!passed.includes(name)) missing.push(`${file}: ${key.text} needs ${name}`);
+      }
+    };
+    visit(ts.createSourceFile(file, readFileSync(join(app, file), "utf8"), ts.ScriptTarget.Latest, true));
+  }
+  expect(missing).toEqual([]);
 });

@@ -166,6 +166,10 @@ export const test = base.extend<Options & Fixtures, { sharedCluster: () => Promi
       for (const [index, page] of contexts.flatMap((context) => context.pages()).entries()) {
         const tree = await page.locator("body").ariaSnapshot({ timeout: 5000 }).catch(String);
         writeFileSync(info.outputPath(`page-${index + 1}.yaml`), `# ${page.url()}\n${tree}\n`);
+        // An error that a boundary has caught appears only in the console.
+        const messages = await page.consoleMessages().catch(() => []);
+        const lines = messages.map((message) => `${message.text()} (${message.location().url})\n`);
+        writeFileSync(info.outputPath(`console-${index + 1}.log`), lines.join(""));
       }
     }
     for (const context of contexts) await context.close();

@@ -120,6 +120,20 @@ test("task 31: a team lead reports by agent, opens the conversations and exports
     const comments = page.getByRole("region", { name: "Comments" }).getByRole("listitem");
     await expect(comments).toHaveText(Array(5).fill(/^I had to ask twice/));
     await checkScreen(page, "reports-satisfaction");
+
+    // Both periods have seven points from 0 to 100%, so only the labels tell the axes apart.
+    const axis = () =>
+      page.locator("figure canvas").evaluate((canvas: HTMLCanvasElement) => {
+        const strip = canvas.getContext("2d")?.getImageData(0, canvas.height - 20, canvas.width, 20);
+        return strip?.data.reduce((hash, byte) => (hash * 31 + byte) % 1_000_000_007, 0);
+      });
+    const before = await axis();
+    await button("Last 7 days").click();
+    await page.getByRole("menuitem", { name: "Last week" }).click();
+    await expect.poll(axis).not.toBe(before);
+    await button("Last week").click();
+    await page.getByRole("menuitem", { name: "Last 7 days" }).click();
+
     await reports.goTo("Channels");
     await button("Last 7 days").click();
     await page.getByRole("menuitem", { name: "Custom dates" }).click();

@@ -51,8 +51,11 @@ export function usePlot(props: ChartProps) {
   // biome-ignore lint/correctness/useExhaustiveDependencies: the plot reads these props through `latest`.
   useEffect(() => {
     // In the render that changes the structure, `plot` is still the destroyed one.
-    if (plot?.root.isConnected) plot.setData(plotData(latest.current));
-  }, [plot, props.labels, props.series, props.bands, props.range, props.format]);
+    if (!plot?.root.isConnected) return;
+    plot.setData(plotData(latest.current));
+    // uPlot labels its axes again only if a scale has changed, and two periods can have the same scales.
+    plot.redraw(false, true);
+  }, [plot, props.labels, props.ticks, props.series, props.bands, props.range, props.format]);
 
   return { host, plot };
 }

@@ -15,8 +15,12 @@ export function changeOf(metric: Metric, current?: number | null, previous?: num
   // An earlier period without revenue is no basis for comparison, like a count of zero.
   if (metric.key === "return_on_investment" && previous === -1) return undefined;
   const inPoints = metric.unit === "percent" || metric.unit === "score";
-  const difference = (current - previous) * (metric.unit === "score" ? 1 : 100);
-  const amount = Math.round((inPoints ? difference : difference / previous) * 10) / 10;
+  // The change must agree with the two numbers beside it, which are rounded.
+  if (formatValue(metric, current) === formatValue(metric, previous)) return undefined;
+  const points = (value: number) => Math.round(metric.unit === "score" ? value : value * 1000);
+  const amount = inPoints
+    ? (points(current) - points(previous)) / (metric.unit === "score" ? 1 : 10)
+    : Math.round(((current - previous) / previous) * 1000) / 10;
   if (!amount || !Number.isFinite(amount)) return undefined;
   const signed = amount.toLocaleString(locale, { signDisplay: "always" });
   const isUp = amount > 0;

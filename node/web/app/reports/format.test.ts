@@ -1,0 +1,14 @@
+import { expect, test } from "vitest";
+import { changeOf } from "./format";
+import type { Metric } from "./model";
+
+const change = (unit: Metric["unit"], current: number, previous: number) =>
+  changeOf({ key: "metric", unit } as Metric, current, previous)?.text;
+
+test("a change agrees with the rounded numbers beside it", () => {
+  expect(change("percent", 0.8636, 0.8644)).toBeUndefined();
+  expect(change("percent", 0.8646, 0.8644)).toBe("+0.1 pts");
+  expect(change("score", 41.6, 40.4)).toBe("+2 pts");
+  expect(change("duration", 20_100, 20_000)).toBeUndefined();
+  expect(change("count", 53, 45)).toBe("+17.8%");
+});

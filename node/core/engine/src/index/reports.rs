@@ -89,6 +89,8 @@ struct Match {
     id: ConversationId,
     started_at_ms: Millis,
     value: f64,
+    /// What the highest and lowest orders compare.
+    sort_value: f64,
 }
 
 impl Indexer {
@@ -223,6 +225,7 @@ impl Indexer {
                 id: facts.id,
                 started_at_ms: facts.started_at_ms,
                 value,
+                sort_value: measure.answer(facts).map_or(value, f64::from),
             }));
         };
         let matches = scanner.fold(&Filter::And(conditions), Vec::new(), add).await?;
@@ -249,7 +252,7 @@ fn load_page(
     let rank = |one: &Match| match request.order {
         ReportListOrder::Newest => one.started_at_ms,
         // Cursors hold unsigned integers.
-        _ => (1_u64 << 62).saturating_add_signed((one.value * 1_000.0) as i64),
+        _ => (1_u64 << 62).saturating_add_signed((one.sort_value * 1_000.0) as i64),
     };
     matches.sort_unstable_by_key(|one| one.id);
     let mut query = index_query(

@@ -310,6 +310,15 @@ impl Measure {
         })
     }
 
+    /// Returns the customer's answer, if the metric reduces it to a class. Lists show the answer, so they sort by it.
+    pub(crate) fn answer(&self, facts: &Facts) -> Option<u8> {
+        match self.metric {
+            ReportMetric::Csat | ReportMetric::BotCsat => facts.rating,
+            ReportMetric::Nps => facts.nps,
+            _ => None,
+        }
+    }
+
     /// Returns the sample of a recorded result, at the time at which the interval KPIs count it. SLA results and ratings
     /// count when their conversation started.
     fn of_result<'a>(

@@ -70,6 +70,21 @@ async fn lists_are_ordered_and_paged() {
 }
 
 #[tokio::test]
+async fn lists_of_ratings_are_ordered_by_the_rating() {
+    let fixture = Fixture::new().await;
+    for (contact, rating) in [("a", 5), ("b", 3), ("c", 4), ("d", 1), ("e", 5), ("f", 2)] {
+        let details = json!({"rating": rating});
+        fixture.import(contact, fixture.day_ms, [1, 2, 60], details).await;
+    }
+    for (order, expected) in [("lowest", [1, 2, 3, 4, 5, 5]), ("highest", [5, 5, 4, 3, 2, 1])] {
+        let route = format!("conversations?report=satisfaction&metric=csat&order={order}");
+        let list = fixture.get(&route).await;
+        let ratings = Vec::from_iter(items(&list["conversations"]).iter().map(|one| &one["rating"]));
+        assert_eq!(json!(ratings), json!(expected), "{order}");
+    }
+}
+
+#[tokio::test]
 async fn numbers_follow_the_queue_scope_and_lists_also_need_read_access() {
     let fixture = Fixture::new().await;
     fixture.add_history().await;

@@ -141,9 +141,7 @@ impl Transcript<'_> {
             let at = Timestamp::from_millisecond(entry.at_ms.cast_signed())
                 .unwrap_or_default()
                 .to_zoned(zone.clone());
-            // The format can come from an operator's translation.
-            let date = jiff::fmt::strtime::format(catalog["date_format"].as_str(), &at);
-            let date = format!("## {}\n\n", date.unwrap_or_else(|_| at.date().to_string()));
+            let date = format!("## {}\n\n", i18n::date(language, at.date()));
             if messages.last().is_none_or(|(later, _)| *later != date) {
                 room = room.saturating_sub(date.len());
             }

@@ -19,7 +19,7 @@ use routing::view::Mention;
 use runtime::problem::Problem;
 
 use crate::inbox::Item;
-use crate::texts::text;
+use crate::texts::{self, text};
 
 /// The reference of a reply that is not the customer's.
 pub(crate) const THIRD_PARTY: &str = "third_party";
@@ -160,7 +160,7 @@ impl Member {
         };
         let title = text(language, key.as_str().unwrap_or_default());
         let title = title.replace("{name}", &name.unwrap_or_else(|| text(language, "someone")));
-        let mut detail = item.detail.clone();
+        let mut detail = (item.detail.as_deref()).map(|stored| texts::detail(language, item.kind, stored));
         if let (Kind::SlaWarning | Kind::SlaBreach, Some(policy)) = (item.kind, &item.detail) {
             detail = display_names::get(state, tenant, "sla", policy).await?.or(detail);
         }

@@ -104,6 +104,18 @@ pub fn format(language: &str, key: &str, values: &[(&str, &str)]) -> String {
     fill(&text(language, key), values)
 }
 
+/// Writes a date as `language` does. Uses ISO 8601 if an operator's format is invalid.
+///
+/// ```
+/// let day = jiff::civil::date(2027, 1, 23);
+/// assert_eq!(i18n::date("de", day), "23.01.2027");
+/// assert_eq!(i18n::date("en", day), "Saturday, January 23, 2027");
+/// ```
+pub fn date(language: &str, date: jiff::civil::Date) -> String {
+    let pattern = text(language, "transcript.date_format");
+    jiff::fmt::strtime::format(pattern.as_str(), date).unwrap_or_else(|_| date.to_string())
+}
+
 fn fill(message: &str, values: &[(&str, &str)]) -> String {
     let mut pieces = message.split('{');
     let mut filled = pieces.next().unwrap_or_default().to_owned();

@@ -202,7 +202,7 @@ impl Pages {
             "description": markdown::summary(text, SUMMARY_CHARS),
             "href": self.link(&path),
             "category": self.category_heading(article.category.as_deref()),
-            "updated": date(published.updated_at_ms),
+            "updated": i18n::date(language, date(published.updated_at_ms)),
             "html": body.html,
             "outline": body.outline,
             "related": related,
@@ -268,7 +268,7 @@ impl Pages {
         for published in sections.values().flatten().skip(skipped).take(SITEMAP_URLS) {
             entries.push(entry(
                 &article_path(&published.name),
-                Some(date(published.updated_at_ms)),
+                Some(date(published.updated_at_ms).to_string()),
             ));
         }
         (!entries.is_empty()).then(|| templates::render("sitemap.xml", json!({ "entries": entries })))
@@ -284,10 +284,10 @@ fn error_title(language: &str, status: u16) -> String {
     string(language, if status == 404 { "not_found" } else { "unavailable" })
 }
 
-/// Returns the UTC date of a time in Unix milliseconds, as `YYYY-MM-DD`.
-fn date(unix_ms: u64) -> String {
+/// Returns the UTC date of a time in Unix milliseconds.
+fn date(unix_ms: u64) -> jiff::civil::Date {
     let time = jiff::Timestamp::from_millisecond(unix_ms.cast_signed()).unwrap_or_default();
-    time.strftime("%Y-%m-%d").to_string()
+    time.to_zoned(jiff::tz::TimeZone::UTC).date()
 }
 
 /// Returns white or black, whichever has the higher WCAG 2 contrast with a `#rrggbb` background.

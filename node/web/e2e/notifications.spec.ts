@@ -1,5 +1,5 @@
 import type { Schemas } from "@kaiwa/sdk";
-import { Api, CHROMIUM, checkScreen, DESKTOP, expect, waitFor } from "./support";
+import { Api, CHROMIUM, checkScreen, DESKTOP, expect, PHONE, waitFor } from "./support";
 import { agentControls } from "./support/agent";
 import { conversationPane } from "./support/conversation";
 import { test, useTestPushService } from "./support/push";
@@ -139,6 +139,9 @@ test("the bell reports a followed conversation and a request for time off", asyn
   await expect(ui.bell).toHaveAccessibleName("Notifications, 2 unread");
   await ui.bell.click();
   await expect(ui.notifications).toContainText("I will send the list today.");
+  await expect(page.getByText("Mia Berg requested time off")).toHaveCount(1);
+  const date = new Intl.DateTimeFormat("en-US", { dateStyle: "full", timeZone: "UTC" }).format(new Date(day));
+  await expect(ui.notifications).toContainText(date);
   await checkScreen(page, "bell");
   await ui.notifications.getByRole("button", { name: /Mia Berg requested time off/ }).click();
   await expect(page).toHaveURL(/\/workforce\/requests/);
@@ -170,6 +173,14 @@ test("an agent adds and removes a colleague as a follower", async ({ workspace, 
   await expect(page.getByText("This teammate cannot see the conversation")).toBeVisible();
   await followers.getByRole("button", { name: "Remove Ken Sato" }).click();
   await expect(followers).toContainText("No followers");
+
+  await page.setViewportSize(PHONE);
+  await page.getByRole("button", { name: "Show details" }).click();
+  const heading = followers.getByRole("button", { name: "Followers", exact: true });
+  if ((await heading.getAttribute("aria-expanded")) === "false") await heading.click();
+  await add("Ken Sato");
+  await followers.getByRole("button", { name: "Remove Ken Sato" }).scrollIntoViewIfNeeded();
+  await checkScreen(page, "followers", { sizes: [PHONE] });
 });
 
 test("a rule notifies the people whom an administrator chose", async ({ workspace, ada, sue, open }) => {

@@ -13,7 +13,7 @@ import {
   UserMinus,
   UserPlus,
 } from "lucide-react";
-import { useState } from "react";
+import { useEffect, useState } from "react";
 import { Button as Pressable } from "react-aria-components";
 import { t } from "@/i18n";
 import {
@@ -26,6 +26,7 @@ import {
   RelativeTime,
   SkeletonRows,
   Switch,
+  toast,
 } from "@/ui";
 import { enableAlerts, notificationPermission, playSound, useAlertSettings } from "./alerts";
 import styles from "./Notifications.module.css";
@@ -75,6 +76,8 @@ function List({ close }: { close: () => void }) {
   const { data: kept = [], error, isLoading, refetch } = useQuery(notificationsQuery);
   const [notices, unread] = [useNotices(), useUnread()];
   const [navigate, openConversation] = [useNavigate(), useOpenConversation()];
+  // A toast would repeat a row, and cover the list on a phone. A new row renders the list again.
+  useEffect(() => toast.dismiss("notifications"));
   const go = (href: string) => {
     close();
     void navigate({ href });

@@ -59,6 +59,7 @@ function announceNotice({ id, kind, at_ms, title, detail, conversation }: Notice
   } else if (kind !== "missed") {
     const show = kind === "undelivered" ? toast.error : toast;
     show(title, {
+      group: "notifications",
       description: kind === "undelivered" ? detail : undefined,
       action: conversation ? { label: t("agent.notice.open"), run } : undefined,
     });
@@ -79,7 +80,8 @@ function announceNotification(notification: StaffNotification, go: (path: string
   const body = [context, text].filter(Boolean).join("\n");
   if (!isQuiet) {
     const description = isFailure ? [context, text].filter(Boolean).join(" · ") : (context ?? text ?? undefined);
-    (isFailure ? toast.error : toast)(title, { description, action: { label: t("agent.notice.open"), run } });
+    const action = { label: t("agent.notice.open"), run };
+    (isFailure ? toast.error : toast)(title, { group: "notifications", description, action });
   }
   playSound("chime");
   // A push notification has the same tag, and replaces this one.

@@ -11,6 +11,8 @@ interface ToastOptions {
   action?: { label: string; run: () => unknown };
   /** Shows the toast until this aborts, instead of for a fixed time. */
   until?: AbortSignal;
+  /** Names the toasts that `toast.dismiss` closes together. */
+  group?: "notifications";
 }
 
 interface Message extends Omit<ToastOptions, "undo" | "until"> {
@@ -21,7 +23,8 @@ interface Message extends Omit<ToastOptions, "undo" | "until"> {
 const MAX_VISIBLE = 3;
 const queue = new Aria.UNSTABLE_ToastQueue<Message>();
 
-function show(tone: Message["tone"], text: string, { undo, action, description, until }: ToastOptions = {}): void {
+function show(tone: Message["tone"], text: string, options: ToastOptions = {}): void {
+  const { undo, action, description, until, group } = options;
   const button = undo ? { label: t("common.undo"), run: undo } : action;
   // Old toasts are closed rather than held back, or a stale Undo would reappear later.
   for (const [index, { key, content }] of [...queue.visibleToasts].entries()) {
@@ -29,7 +32,7 @@ function show(tone: Message["tone"], text: string, { undo, action, description, 
     if (isRepeat || index >= MAX_VISIBLE - 1) queue.close(key);
   }
   const timeout = button || tone === "danger" ? 10_000 : 5000;
-  const key = queue.add({ tone, text, description, action: button }, until ? {} : { timeout });
+  const key = queue.add({ tone, text, description, group, action: button }, until ? {} : { timeout });
   until?.addEventListener("abort", () => queue.close(key));
 }
 
@@ -39,6 +42,9 @@ export function toast(text: string, options?: ToastOptions): void {
 }
 toast.success = (text: string, options?: ToastOptions) => show("success", text, options);
 toast.error = (text: string, options?: ToastOptions) => show("danger", text, options);
+toast.dismiss = (group: NonNullable<ToastOptions["group"]>) => {
+  for (const { key, content } of [...queue.visibleToasts]) if (content.group === group) queue.close(key);
+};
 
 /** The region that toasts appear in. Keyboard users reach it with F6. */
 export function Toaster() {

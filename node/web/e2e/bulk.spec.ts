@@ -1,4 +1,4 @@
-import { checkScreen, DESKTOP, expect, type Page, test } from "./support";
+import { checkScreen, expect, type Page, test } from "./support";
 import { agentInbox } from "./support/inbox";
 import { unreliableNetwork } from "./support/network";
 import { WhatsApp } from "./support/whatsapp";
@@ -47,7 +47,7 @@ test("one reply reaches each selected customer once, and names who cannot get it
   await page.getByRole("toolbar", { name: "Bulk actions" }).getByRole("button", { name: "More" }).click();
   await page.getByRole("menuitem", { name: "Reply to 3 conversations" }).click();
   await dialog.getByRole("textbox", { name: "Reply" }).fill("It works again, {{ customer }}.");
-  await checkScreen(page, "bulk-reply", { sizes: [DESKTOP] });
+  await checkScreen(page, "bulk-reply");
   await loseResponse(page, `**/${bob.id}/messages`);
   await dialog.getByRole("button", { name: "Send to 2 customers" }).click();
   await expect(dialog).toContainText("Could not send to 2 conversations");
@@ -98,7 +98,7 @@ test("a macro runs on the selected conversations", async ({ workspace, mia, open
   await ui.page.getByRole("toolbar", { name: "Bulk actions" }).getByRole("button", { name: "More" }).click();
   await ui.page.getByRole("menuitem", { name: "Run a macro on 2 conversations" }).click();
   await ui.option("Refund and finish").click();
-  await checkScreen(ui.page, "bulk-macro", { sizes: [DESKTOP] });
+  await checkScreen(ui.page, "bulk-macro");
   await ui.submit("Run and send to 2 customers");
   await expect(ui.page.getByText("Ran the macro on 2 conversations")).toBeVisible();
   await expect(ui.rows).toHaveCount(0);

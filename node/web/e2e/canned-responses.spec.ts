@@ -25,7 +25,7 @@ test("an agent writes a personal response with formatting and a file", async ({ 
   await button("Customer name").click();
   await attach(ui.page, ui.dialog);
   await expect(ui.dialog.getByRole("radio")).toHaveCount(0);
-  await checkScreen(ui.page, "canned-dialog", { sizes: [PHONE] });
+  await checkScreen(ui.page, "canned-dialog");
   await ui.submit("Save");
 
   await test.step("sending at once waits for the file", async () => {

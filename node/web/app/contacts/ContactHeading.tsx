@@ -25,10 +25,10 @@ export function ContactHeading({
         <div className={styles.name}>
           {isLink ? (
             <Link to="/contacts/$id" params={{ id: contact.customer }}>
-              <Identifier>{name}</Identifier>
+              <Identifier wraps>{name}</Identifier>
             </Link>
           ) : (
-            <Identifier>{name}</Identifier>
+            <Identifier wraps>{name}</Identifier>
           )}
         </div>
         {contact.fields.job_title && <p className={styles.muted}>{fieldText(contact.fields.job_title)}</p>}

@@ -24,7 +24,7 @@ function Value({ attribute: { key, name, value } }: { attribute: VisibleAttribut
   if (key === "staff.handoff_reason" && isMessageKey(reason)) return t(reason);
   const status = `dialer.status.${text}`;
   if (name === "dial_status" && isMessageKey(status)) return t(status);
-  if (!isWebUrl(text)) return <Identifier>{text}</Identifier>;
+  if (!isWebUrl(text)) return <Identifier wraps>{text}</Identifier>;
   return (
     <a href={text} title={text} target="_blank" rel="noreferrer" className={styles.clamp}>
       {text.replace(/^https?:\/\//i, "")}

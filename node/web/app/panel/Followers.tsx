@@ -40,7 +40,7 @@ function List({ conversation }: { conversation: Conversation }) {
       ))}
       <li>
         <Picker label={t("panel.followers.add")} items={candidates} onSelect={(agent) => change(agent, true)}>
-          <Button size="sm" variant="ghost" icon={Plus}>
+          <Button size="sm" variant="ghost" icon={Plus} className={styles.flush}>
             {t("panel.followers.add")}
           </Button>
         </Picker>

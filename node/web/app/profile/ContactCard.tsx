@@ -26,7 +26,7 @@ export function CustomerCard({ conversation, isLoading }: { conversation: Conver
       <div className={styles.heading}>
         <Avatar name={name} size="lg" />
         <div className={clsx(styles.grow, styles.name)}>
-          <Identifier>{name}</Identifier>
+          <Identifier wraps>{name}</Identifier>
         </div>
       </div>
       {isLoading && (

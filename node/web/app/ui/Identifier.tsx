@@ -6,8 +6,23 @@ const PhoneNumber = lazy(async () => {
   return { default: ({ number }: { number: string }) => library?.formatPhone(number) ?? number };
 });
 
+interface IdentifierProps {
+  children: string;
+  /** Breaks an email address that does not fit before its `@`, instead of at an arbitrary letter. */
+  wraps?: boolean;
+}
+
 /** A name or an address. If it is a phone number in E.164 format, its digits are grouped as in its country. */
-export function Identifier({ children: text }: { children: string }) {
+export function Identifier({ children: text, wraps }: IdentifierProps) {
+  const domainAt = text.lastIndexOf("@");
+  if (wraps && domainAt > 0)
+    return (
+      <span>
+        {text.slice(0, domainAt)}
+        <wbr />
+        {text.slice(domainAt)}
+      </span>
+    );
   if (!/^\+\d{7,15}$/.test(text)) return text;
   return (
     <Suspense fallback={text}>

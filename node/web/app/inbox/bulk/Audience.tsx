@@ -4,6 +4,7 @@ import { accessTo } from "@/conversation/access";
 import { customerName, getSession } from "@/data";
 import { t } from "@/i18n";
 import { Banner } from "@/ui";
+import styles from "./Bulk.module.css";
 
 const NAMED_MAX = 5;
 
@@ -24,9 +25,8 @@ export function Audience({ reached, count, skipped }: ReturnType<typeof audience
         {t("inbox.bulk.audience", { count })} {claims && t("inbox.bulk.claims")}
       </p>
       {skipped.length > 0 && (
-        <Banner tone="warning">
-          {t("inbox.bulk.skipped", { count: skipped.length })}
-          <ul>
+        <Banner tone="warning" title={t("inbox.bulk.skipped", { count: skipped.length })}>
+          <ul className={styles.skipped}>
             {skipped.slice(0, NAMED_MAX).map(({ conversation, reason }) => (
               <li key={conversation.conversation}>
                 {t("inbox.filter.chip", {

@@ -127,7 +127,7 @@ export function ViewTabs({ current, isMenuOpen, onMenuOpenChange, onCreate }: Vi
       </div>
       <DialogTrigger isOpen={isMenuOpen} onOpenChange={onMenuOpenChange}>
         <IconButton size="sm" icon={ChevronDown} label={t("inbox.views.more")} className={styles.more} />
-        <Popover label={t("inbox.views.title")} className={styles.menu}>
+        <Popover label={t("inbox.views.title")} placement="bottom end" className={styles.menu}>
           <ViewNav onNavigate={() => onMenuOpenChange(false)} onCreate={onCreate} />
         </Popover>
       </DialogTrigger>

@@ -109,6 +109,9 @@ const ADDED: &[(&str, &str)] = &[
     ("routing::SlaMetric.team_time", "`SlaPolicy::since`"),
     ("routing::Subject.retracted_agent", "`RESPONSES_SINCE`"),
     ("routing::Subject.retracted_queue", "`RESPONSES_SINCE`"),
+    ("routing::UnassignReason.away", "`ABSENCES_SINCE`"),
+    ("routing::UnassignReason.deactivated", "`ABSENCES_SINCE`"),
+    ("routing::UnassignReason.out_of_office", "`out_of_office::SINCE`"),
 ];
 
 const _: () = assert!(FORMAT == 15, "all 1.x releases have the same data format");

@@ -861,15 +861,21 @@ pub enum UnassignReason {
     NoReply,
     /// The agent disconnected and did not reconnect within the grace period.
     LeaseLost,
-    /// The agent signed out while the conversation was assigned to them.
+    /// The agent signed out while the conversation was assigned to them, or was offline when it needed them.
     SignedOut,
-    /// A supervisor assigned the conversation to another agent, or the conversation resumed after a pause while its
-    /// agent was away or offline.
+    /// A supervisor assigned the conversation to another agent. Before log version 2, this is also the reason if the
+    /// conversation resumed after a pause while its agent was away or offline.
     Reassigned,
     /// The conversation was snoozed.
     Scheduled,
     /// The conversation resumed after a pause while the agent was at capacity.
     OwnerFull,
+    /// The conversation resumed after a pause while the agent was away.
+    Away,
+    /// The agent is out of office.
+    OutOfOffice,
+    /// The agent was deactivated or deleted.
+    Deactivated,
 }
 
 /// The outcome of a closed conversation.

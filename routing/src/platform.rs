@@ -11,6 +11,7 @@ pub mod feature_history;
 pub mod grants;
 pub mod holds;
 pub mod keys;
+pub mod out_of_office;
 pub mod quotas;
 pub mod records;
 pub mod repeats;

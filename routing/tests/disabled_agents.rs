@@ -7,15 +7,15 @@ use routing::ids::{AgentId, Channel, ConversationId, CustomerId, QueueId, Tenant
 use routing::settings::{AgentSettings, Capacity, Classification, Membership, QueueSettings};
 use routing::state::State;
 
-const TENANT: TenantId = TenantId(1);
+pub(crate) const TENANT: TenantId = TenantId(1);
 const QUEUE: QueueId = QueueId(1);
-const ANA: AgentId = AgentId(1);
+pub(crate) const ANA: AgentId = AgentId(1);
 const BOB: AgentId = AgentId(2);
-const CONVERSATION: ConversationId = ConversationId(1);
+pub(crate) const CONVERSATION: ConversationId = ConversationId(1);
 const CHANNELS: [&str; 2] = ["chat", "email"];
 
 /// Applies a command, and returns the code of its rejection.
-fn apply(state: &mut State, command: Command) -> Result<(), &'static str> {
+pub(crate) fn apply(state: &mut State, command: Command) -> Result<(), &'static str> {
     let envelope = Envelope {
         schema: COMMAND_SCHEMA,
         tenant: TENANT,
@@ -29,7 +29,7 @@ fn apply(state: &mut State, command: Command) -> Result<(), &'static str> {
 }
 
 /// Returns a state in which both agents are available and one conversation waits.
-fn desk(version: u16, channel: &str) -> State {
+pub(crate) fn desk(version: u16, channel: &str) -> State {
     let mut state = State::new();
     state.enter(version);
     let (name, queue, settings) = ("acme".to_owned(), QUEUE, QueueSettings::named("support"));
@@ -63,7 +63,7 @@ fn desk(version: u16, channel: &str) -> State {
     state
 }
 
-fn view(state: &State) -> ConversationView {
+pub(crate) fn view(state: &State) -> ConversationView {
     state.tenant(TENANT).unwrap().conversation(CONVERSATION).unwrap()
 }
 
@@ -71,7 +71,7 @@ fn set_disabled(state: &mut State, disabled: bool) {
     apply(state, Command::SetAgentDisabled { agent: ANA, disabled }).unwrap();
 }
 
-fn sign_in(agent: AgentId) -> Command {
+pub(crate) fn sign_in(agent: AgentId) -> Command {
     let presence = PresenceChange::Available;
     Command::SignIn { agent, presence }
 }
@@ -84,7 +84,7 @@ fn offer() -> Command {
     }
 }
 
-fn update(assignee: Option<AgentId>, status: Option<StatusChange>) -> Command {
+pub(crate) fn update(assignee: Option<AgentId>, status: Option<StatusChange>) -> Command {
     Command::UpdateConversation {
         conversation: CONVERSATION,
         editor: Editor {

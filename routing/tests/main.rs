@@ -1,6 +1,7 @@
 //! Integration tests of the routing crate. To save build time, all except `known_bugs` are compiled into this one
 //! binary.
 
+mod absences;
 mod batch;
 mod closing_time;
 mod customer_connections;

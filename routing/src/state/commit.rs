@@ -19,6 +19,7 @@ use crate::command::{Due, Timer};
 use crate::event::{ConversationChange, ConversationView, Event};
 use crate::ids::{AgentId, ConversationId, Millis, QueueId};
 use crate::platform::contacts::ContactUpdate;
+use crate::platform::out_of_office;
 use crate::platform::records::FOLLOWED_COLLECTION;
 use crate::settings::resources::BLOCKLIST_KIND;
 use crate::view::QueueRates;
@@ -206,14 +207,17 @@ impl Tenant {
         let is_same = |a: &Agent, b: &Agent| {
             a.disabled == b.disabled && (Arc::ptr_eq(&a.settings, &b.settings) || a.settings == b.settings)
         };
+        let mut records = changes.records.iter().flat_map(|records| records.heads.keys());
         let mut agents = changes.agents.iter();
-        if agents.any(|(id, after)| {
-            !stored
-                .agents
-                .get(id)
-                .zip(after.as_ref())
-                .is_some_and(|(a, b)| is_same(a, b))
-        }) {
+        if records.any(|id| id.collection == out_of_office::COLLECTION)
+            || agents.any(|(id, after)| {
+                !stored
+                    .agents
+                    .get(id)
+                    .zip(after.as_ref())
+                    .is_some_and(|(a, b)| is_same(a, b))
+            })
+        {
             stored.settings_version.change_members(changes.at_ms);
         }
     }

@@ -21,6 +21,7 @@ pub(super) mod holds;
 pub(super) mod import;
 pub(super) mod inbound;
 pub(super) mod mentions;
+pub(super) mod out_of_office;
 pub(super) mod outbound;
 pub(super) mod outbox;
 pub(super) mod privacy;

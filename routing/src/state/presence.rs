@@ -2,6 +2,7 @@
 
 use super::conversation::{close, offer, ownership, participants, resume, snooze, start};
 use super::draft::Draft;
+use super::platform::out_of_office;
 use super::rows::agent::presence_name;
 use super::rows::conversation::Stage;
 use super::validate;
@@ -72,6 +73,9 @@ fn requested_presence(change: &PresenceChange) -> Result<Presence, Rejection> {
 pub(crate) fn sign_in(d: &mut Draft<'_>, agent: AgentId, change: &PresenceChange) -> Result<Receipt, Rejection> {
     let presence = requested_presence(change)?;
     ownership::must_be_enabled(d, agent)?;
+    if presence == Presence::Available {
+        out_of_office::end(d, agent)?;
+    }
     let at_ms = d.at_ms;
     let row = d.agent_mut(agent)?;
     if row.presence == Presence::Offline {
@@ -92,6 +96,9 @@ pub(crate) fn sign_out(d: &mut Draft<'_>, agent: AgentId) -> Result<Receipt, Rej
 
 pub(crate) fn change(d: &mut Draft<'_>, agent: AgentId, change: &PresenceChange) -> Result<Receipt, Rejection> {
     let presence = requested_presence(change)?;
+    if presence == Presence::Available {
+        out_of_office::end(d, agent)?;
+    }
     let row = d.agent(agent)?;
     match &row.presence {
         Presence::Offline => {

@@ -302,6 +302,9 @@ impl NaiveReport {
                     UnassignReason::NoReply
                     | UnassignReason::LeaseLost
                     | UnassignReason::SignedOut
+                    | UnassignReason::Away
+                    | UnassignReason::OutOfOffice
+                    | UnassignReason::Deactivated
                     | UnassignReason::OwnerFull,
                 ) => work.requeued += 1,
                 _ => {}

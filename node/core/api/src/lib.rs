@@ -60,6 +60,7 @@ pub mod mentions;
 pub mod messages;
 pub mod model;
 pub mod openapi;
+mod out_of_office;
 pub mod participants;
 pub mod policy_versions;
 pub mod resources;

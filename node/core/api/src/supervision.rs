@@ -1,4 +1,5 @@
-//! Routes with which a supervisor sets an agent's status, signs them out and reassigns their work.
+//! Routes with which a supervisor sets an agent's status, signs them out and reassigns their work, and the routes
+//! of out of office.
 
 use axum::extract::State;
 use engine::http::caller::Staff;
@@ -25,13 +26,16 @@ use utoipa_axum::router::OpenApiRouter;
 
 use crate::bulk::{BulkUpdateResponse, BulkUpdateResult, CONCURRENT_UPDATES};
 use crate::me::{SetPresenceRequest, SignOutBody};
+use crate::out_of_office::{self, OutOfOfficeRequest};
 
-/// Returns the routes that act on another agent.
+/// Returns the routes that act on an agent.
 pub(crate) fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(set_agent_presence))
         .routes(routes!(sign_out_agent))
         .routes(routes!(reassign_work))
+        .routes(routes!(set_agent_out_of_office))
+        .routes(routes!(set_own_out_of_office))
 }
 
 /// Returns the presence of a person in the caller's queues.
@@ -157,18 +161,29 @@ async fn reassign_work(
     if assignee == Some(agent) {
         return Err(Problem::invalid("invalid", "/assignee", "choose another agent"));
     }
+    let results = reassign(&state, &identity, agent, assignee).await?;
+    Ok(axum::Json(BulkUpdateResponse { results }))
+}
+
+/// Reassigns the unresolved conversations of `agent`, who may be the caller.
+async fn reassign(
+    state: &AppState,
+    identity: &Identity,
+    agent: AgentId,
+    assignee: Option<AgentId>,
+) -> Result<Vec<BulkUpdateResult>, Problem> {
+    let is_own = identity.agent() == Some(agent);
     // A cursor beyond the end of the stream returns no events, only the current conversations.
     let current = query::AgentEvents { agent, after: u64::MAX };
     let views = state.query(identity.tenant, current).await?.desk.into_iter();
     let conversations: Vec<ConversationId> = views
         .filter(|view| view.assignee == Some(agent) && !matches!(view.phase, Phase::WrapUp | Phase::Closed))
-        .filter(|view| !view.channel.is_spoken() && identity.has_authority_over(Action::Update, view))
+        .filter(|view| !view.channel.is_spoken() && (is_own || identity.has_authority_over(Action::Update, view)))
         .map(|view| view.conversation)
         .collect();
     if !conversations.is_empty() {
-        state.audit_change(&identity, "reassign_work", agent).await?;
+        state.audit_change(identity, "reassign_work", agent).await?;
     }
-    let (state, identity) = (&state, &identity);
     let updates = stream::iter(conversations).map(|conversation| async move {
         let update = ConversationUpdate {
             assignee: Some(assignee),
@@ -184,8 +199,76 @@ async fn reassign_work(
         }
     });
     let results: Vec<BulkUpdateResult> = updates.buffered(CONCURRENT_UPDATES).collect().await;
-    if results.iter().any(|result| result.ok) {
+    if !is_own && results.iter().any(|result| result.ok) {
         notify(state, identity, agent, NotificationKind::WorkReassigned).await;
     }
+    Ok(results)
+}
+
+/// Turns out of office on or off for the calling agent.
+///
+/// Turning it on signs you out. While you are offline, a conversation of yours returns to its queue when its customer
+/// writes or its snooze ends. It ends at `until_ms`, or when you become available. `results` lists the conversations
+/// that `hand_over` covered. `GET /v1/directory/names` shows who is out of office.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is not an agent, `invalid` if `until_ms` has passed, and `feature_not_enabled`
+/// before log version 2.
+#[utoipa::path(
+    put, path = "/v1/me/out-of-office", tag = "me", request_body = OutOfOfficeRequest,
+    responses((status = 200, body = BulkUpdateResponse)),
+    extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("sometimes: set_out_of_office")))
+)]
+async fn set_own_out_of_office(
+    State(state): State<AppState>,
+    Staff(identity): Staff,
+    JsonBody(request): JsonBody<OutOfOfficeRequest>,
+) -> Reply<BulkUpdateResponse> {
+    let Some(agent) = identity.agent() else {
+        return Err(Problem::forbidden("only an agent can be out of office"));
+    };
+    set_out_of_office(&state, &identity, agent, &request).await
+}
+
+/// Turns out of office on or off for another agent.
+///
+/// It works like `PUT /v1/me/out-of-office`, whether or not the agent is signed in. The agent is notified.
+///
+/// # Errors
+/// Returns `unknown_agent` if the agent is in none of your queues, `forbidden` for a bot, `invalid` if `until_ms` has
+/// passed, and `feature_not_enabled` before log version 2.
+#[utoipa::path(
+    put, path = "/v1/agents/{agent}/out-of-office", tag = "handling", request_body = OutOfOfficeRequest,
+    params(("agent" = String, Path, description = "The ID of the agent.")),
+    responses((status = 200, body = BulkUpdateResponse)),
+    extensions(("x-permission" = json!("conversations:manage")), ("x-audit" = json!("sometimes: set_out_of_office")))
+)]
+async fn set_agent_out_of_office(
+    State(state): State<AppState>,
+    Staff(identity): Staff,
+    PathParams(agent): PathParams<AgentId>,
+    JsonBody(request): JsonBody<OutOfOfficeRequest>,
+) -> Reply<BulkUpdateResponse> {
+    supervised(&state, &identity, agent).await?;
+    set_out_of_office(&state, &identity, agent, &request).await
+}
+
+async fn set_out_of_office(
+    state: &AppState,
+    by: &Identity,
+    agent: AgentId,
+    request: &OutOfOfficeRequest,
+) -> Reply<BulkUpdateResponse> {
+    if let Some(command) = out_of_office::prepare(state, by.tenant, agent, request).await? {
+        state.audit_change(by, "set_out_of_office", agent).await?;
+        out_of_office::submit(state, by, command).await?;
+        if by.agent() != Some(agent) {
+            notify(state, by, agent, NotificationKind::StatusChanged).await;
+        }
+    }
+    let results = match request.hand_over {
+        true => reassign(state, by, agent, None).await?,
+        false => Vec::new(),
+    };
     Ok(axum::Json(BulkUpdateResponse { results }))
 }

@@ -63,7 +63,8 @@ pub(crate) fn handling_segments() -> Vec<Column<Segment>> {
         started_at: Timestamp = Some(row.started_at_ms), "When the assignment began";
         ended_at: Timestamp = Some(row.ended_at_ms), "When it ended, before any wrap-up";
         end_reason: Text = name(&row.reason),
-            "`closed`, `transferred`, `reassigned`, `scheduled`, `no_reply`, `lease_lost`, `signed_out` or `owner_full`";
+            "`closed`, `transferred`, `reassigned`, `scheduled`, `no_reply`, `lease_lost`, `signed_out`, `owner_full`, \
+             `away`, `out_of_office` or `deactivated`";
         talk_ms: Integer = Some(row.assigned_ms().saturating_sub(row.hold_ms)),
             "The time for which the conversation was active";
         hold_ms: Integer = Some(row.hold_ms), "The time for which it was paused";

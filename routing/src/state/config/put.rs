@@ -282,6 +282,7 @@ pub(crate) fn remove_agent(d: &mut Draft<'_>, id: AgentId) -> Result<Receipt, Re
         });
     }
     crate::state::conversation::assignment::release_all(d, id)?;
+    crate::state::platform::out_of_office::end(d, id)?;
     let is_involved = |conversation| {
         d.conversation(conversation)
             .is_ok_and(|row| row.involved().any(|agent| agent == id))

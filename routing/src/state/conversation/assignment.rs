@@ -80,12 +80,20 @@ pub(crate) fn by_hand(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, by:
 
 /// Returns an assigned conversation to its queue. It is not routed to the same agent for the queue's `reoffer_delay_ms`.
 pub(crate) fn release(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    let reason = match ownership::awaits_absentee(d, d.conversation(id)?) {
+        true => UnassignReason::OutOfOffice,
+        false => UnassignReason::Reassigned,
+    };
+    release_because(d, id, reason)
+}
+
+fn release_because(d: &mut Draft<'_>, id: ConversationId, reason: UnassignReason) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
     let (Some(agent), Some(queue)) = (row.owner(), row.queue) else {
         return Ok(());
     };
     let exclude_ms = d.queue(queue)?.settings.reoffer_delay_ms;
-    start::unassign(d, id, UnassignReason::Reassigned)?;
+    start::unassign(d, id, reason)?;
     offer::exclude_agent(d, id, agent, exclude_ms)?;
     start::requeue(d, id)
 }
@@ -98,7 +106,11 @@ pub(crate) fn release_all(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejec
             continue;
         }
         let snoozed_until_ms = row.alarm(Alarm::Scheduled).filter(|until_ms| *until_ms > d.at_ms);
-        release(d, id)?;
+        let reason = match d.version >= ownership::ABSENCES_SINCE {
+            true => UnassignReason::Deactivated,
+            false => UnassignReason::Reassigned,
+        };
+        release_because(d, id, reason)?;
         if let Some(until_ms) = snoozed_until_ms {
             status::snooze(d, id, None, until_ms)?;
         }

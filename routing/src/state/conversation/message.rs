@@ -171,10 +171,11 @@ fn post_from_customer(d: &mut Draft<'_>, id: ConversationId, content: EntryKind)
     Ok(seq)
 }
 
-/// Applies [`AbsentAssignee::RequeueOnReply`] after the customer has written.
+/// Applies [`AbsentAssignee::RequeueOnReply`] after the customer has written. Out of office implies that rule.
 fn requeue_on_reply(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
-    if ownership::keeps_assignee(d, row) && ownership::absence_rule(d, row) == Some(AbsentAssignee::RequeueOnReply) {
+    let has_rule = ownership::absence_rule(d, row) == Some(AbsentAssignee::RequeueOnReply);
+    if (has_rule && ownership::keeps_assignee(d, row)) || ownership::awaits_absentee(d, row) {
         start::requeue_from_absent(d, id)?;
     }
     Ok(())

@@ -569,6 +569,9 @@ fn reason_name(reason: &UnassignReason) -> &'static str {
         UnassignReason::Reassigned => "reassigned",
         UnassignReason::Scheduled => "snoozed",
         UnassignReason::OwnerFull => "assignee at capacity",
+        UnassignReason::Away => "assignee away",
+        UnassignReason::OutOfOffice => "assignee out of office",
+        UnassignReason::Deactivated => "assignee deactivated",
     }
 }
 

@@ -1,6 +1,7 @@
 //! Resuming a paused conversation, after a customer message or on request.
 //!
-//! - An asynchronous conversation always returns to its assignee. So does a snoozed chat, if the assignee is working.
+//! - An asynchronous conversation always returns to its assignee. So does a snoozed chat, if the assignee is signed in.
+//!   Before log version 2, they must also be connected and not away.
 //! - If the assignee is available and has capacity, they get it back, and its epoch (fencing token) does not change.
 //! - If the assignee is at capacity, the queue's `return_when_full` setting applies. The conversation either stays
 //!   paused or is requeued at its old position, optionally reserved for the assignee for a while.
@@ -20,21 +21,27 @@ use crate::state::rows::agent::Agent;
 use crate::state::rows::conversation::{Alarm, Stage};
 use crate::view::Presence;
 
+/// The away reason of an agent who works on the conversations that they take, and receives no others.
+const BUSY: &str = "busy";
+
 pub(crate) fn continue_conversation(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
     let (Stage::Paused { agent, .. }, Some(queue)) = (row.stage, row.queue) else {
         return Ok(());
     };
     let owner = d.agent(agent)?;
-    let is_expected = row.triage().snooze.is_some() && owner.is_connected() && at_work(owner);
-    if is_expected || ownership::keeps_assignee(d, row) {
+    let is_reachable = match d.version >= ownership::ABSENCES_SINCE {
+        true => owner.presence != Presence::Offline,
+        false => owner.is_connected() && at_work(d, owner),
+    };
+    if (row.triage().snooze.is_some() && is_reachable) || ownership::keeps_assignee(d, row) {
         return force(d, id);
     }
     if fits(d, id, agent)? {
         return return_to_owner(d, id);
     }
     let stage = row.stage;
-    let (gone, here) = (!can_ever_fit(owner, &row.channel), at_work(owner));
+    let (gone, here) = (!can_ever_fit(d, owner, &row.channel), at_work(d, owner));
     let wait_ms = match d.queue(queue)?.settings.return_when_full {
         ReturnWhenFull::StayPaused if !gone => {
             d.enter(id, stage)?.returns = true;
@@ -46,7 +53,7 @@ pub(crate) fn continue_conversation(d: &mut Draft<'_>, id: ConversationId) -> Re
     announce(d, id)?;
     let reason = match here {
         true => UnassignReason::OwnerFull,
-        false => UnassignReason::Reassigned,
+        false => ownership::absence_reason(d, agent),
     };
     if gone && participants::succeed(d, id, &reason)? {
         return Ok(());
@@ -74,17 +81,18 @@ fn announce(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     Ok(())
 }
 
-/// Returns whether the agent is working, meaning available or draining (finishing their current conversations). For a
-/// disconnected agent, checks their presence before the disconnection.
-fn at_work(owner: &Agent) -> bool {
-    matches!(
-        snooze::behind(&owner.presence),
-        Presence::Available | Presence::Draining
-    )
+/// Returns whether the agent is working, meaning available, draining (finishing their current conversations) or
+/// [`BUSY`]. For a disconnected agent, checks their presence before the disconnection.
+fn at_work(d: &Draft<'_>, owner: &Agent) -> bool {
+    match snooze::behind(&owner.presence) {
+        Presence::Available | Presence::Draining => true,
+        Presence::Away(reason) => reason == BUSY && d.version >= ownership::ABSENCES_SINCE,
+        Presence::Offline | Presence::Disconnected { .. } => false,
+    }
 }
 
-fn can_ever_fit(owner: &Agent, channel: &Channel) -> bool {
-    at_work(owner) && owner.serves(channel)
+fn can_ever_fit(d: &Draft<'_>, owner: &Agent, channel: &Channel) -> bool {
+    at_work(d, owner) && owner.serves(channel)
 }
 
 /// Reassigns or requeues paused conversations that are waiting for this agent to have free capacity. This happens only
@@ -92,8 +100,13 @@ fn can_ever_fit(owner: &Agent, channel: &Channel) -> bool {
 pub(crate) fn abandon_futile_return(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejection> {
     for id in returning(d, agent) {
         let row = d.conversation(id)?;
-        if row.returns && !d.agent(agent).is_ok_and(|owner| can_ever_fit(owner, &row.channel)) {
-            lose_owner(d, id, &UnassignReason::Reassigned)?;
+        if row.returns && !d.agent(agent).is_ok_and(|owner| can_ever_fit(d, owner, &row.channel)) {
+            let is_working = d.agent(agent).is_ok_and(|owner| at_work(d, owner));
+            let reason = match is_working && d.version >= ownership::ABSENCES_SINCE {
+                true => UnassignReason::OwnerFull,
+                false => ownership::absence_reason(d, agent),
+            };
+            lose_owner(d, id, &reason)?;
         }
     }
     Ok(())
@@ -101,7 +114,7 @@ pub(crate) fn abandon_futile_return(d: &mut Draft<'_>, agent: AgentId) -> Result
 
 fn fits(d: &Draft<'_>, id: ConversationId, agent: AgentId) -> Result<bool, Rejection> {
     let owner = d.agent(agent)?;
-    let here = owner.is_connected() && at_work(owner);
+    let here = owner.is_connected() && at_work(d, owner);
     Ok(here && offer::must_have_capacity(owner, agent, &d.conversation(id)?.channel).is_ok())
 }
 

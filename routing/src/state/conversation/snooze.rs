@@ -191,6 +191,7 @@ pub(crate) fn wake(d: &mut Draft<'_>, id: ConversationId, by: Option<&Principal>
     let row = d.conversation(id)?;
     match row.stage {
         Stage::Paused { agent, .. } if by.is_some() && !ownership::is_offline(d, agent) => resume::force(d, id),
+        Stage::Paused { .. } if by.is_none() && ownership::awaits_absentee(d, row) => start::requeue_from_absent(d, id),
         Stage::Paused { .. } => resume::continue_conversation(d, id),
         Stage::Scheduled if row.alarm(Alarm::Scheduled).is_some() => begin(d, id, None),
         _ => Ok(()),

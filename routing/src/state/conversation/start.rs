@@ -784,6 +784,10 @@ pub(crate) fn may_be_awaited(d: &Draft<'_>, agent: AgentId) -> bool {
 
 /// Returns a conversation to its queue because its assignee is offline.
 pub(crate) fn requeue_from_absent(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
-    unassign(d, id, UnassignReason::SignedOut)?;
+    let reason = match d.conversation(id)?.assignee() {
+        Some(agent) if d.version >= super::ownership::ABSENCES_SINCE => super::ownership::absence_reason(d, agent),
+        _ => UnassignReason::SignedOut,
+    };
+    unassign(d, id, reason)?;
     requeue(d, id)
 }

@@ -7,11 +7,12 @@ use crate::conversation::channels::SUBJECT;
 use crate::event::{EntryKind, OfferOutcome, Receipt};
 use crate::helpdesk::{ConversationStatus, Editor, FieldChange, StatusChange, Update};
 use crate::ids::{AgentId, ConversationId, QueueId};
+use crate::platform::automation::ACTOR;
 use crate::rejection::Rejection;
 use crate::settings::resources::ResourceId;
 use crate::settings::roles::TEAM_KIND;
 use crate::state::draft::Draft;
-use crate::state::platform::features;
+use crate::state::platform::{features, out_of_office};
 use crate::state::rows::conversation::{Alarm, Conversation, Stage};
 use crate::state::validate;
 
@@ -49,6 +50,11 @@ pub(crate) fn update(
     let mut assignee = update.assignee.unwrap_or(before.assignee());
     if let Some(Some(agent)) = update.assignee {
         ownership::must_be_enabled(d, agent)?;
+        // A person sees who is out of office before choosing them, but a rule does not.
+        if matches!(by, Principal::Admin(name) if name == ACTOR) && out_of_office::is_absent(d, agent) {
+            let why = "the agent is out of office".to_owned();
+            return Err(Rejection::NotEligible { why });
+        }
     }
     if update.assignee.is_none() && wanted == Some(StatusChange::Pending) {
         assignee = assignee.or(editor.agent());

@@ -170,6 +170,9 @@ impl ReportFold<'_> {
                         UnassignReason::NoReply
                         | UnassignReason::LeaseLost
                         | UnassignReason::SignedOut
+                        | UnassignReason::Away
+                        | UnassignReason::OutOfOffice
+                        | UnassignReason::Deactivated
                         | UnassignReason::OwnerFull => LegEnd::Requeued,
                     };
                 }

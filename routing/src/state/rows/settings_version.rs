@@ -15,7 +15,7 @@ pub(crate) const STORED_SINCE: u16 = 2;
 pub struct SettingsVersion {
     /// Covers the tenant's name, its shared views, its routing policy and all resources except the block list.
     pub configuration: u64,
-    /// Covers all agents' settings, and whether they are disabled.
+    /// Covers all agents' settings, and whether they are disabled or out of office.
     pub members: u64,
 }
 

@@ -26,6 +26,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::modules::{self, WorkspaceModule};
 use super::{Directory, DirectoryEntry, DirectoryQueue, load};
+use crate::out_of_office::{self, OutOfOffice};
 
 /// How long names are kept after their last use. Erasing a member changes the version, so none is served afterward.
 const CACHE_IDLE: Duration = Duration::from_secs(60);
@@ -73,10 +74,17 @@ struct DirectoryName {
     can_redact: bool,
     /// The names of the agent's teams.
     teams: Vec<String>,
+    /// The member's absence. Absent if they have none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    out_of_office: Option<OutOfOffice>,
 }
 
 impl DirectoryNames {
-    fn new((directory, display_names): (Directory, DisplayNames), hidden_modules: Vec<WorkspaceModule>) -> Self {
+    fn new(
+        (directory, display_names): (Directory, DisplayNames),
+        hidden_modules: Vec<WorkspaceModule>,
+        mut absences: BTreeMap<AgentId, OutOfOffice>,
+    ) -> Self {
         let agents = directory.agents.into_iter().map(|agent| DirectoryName {
             agent: agent.agent,
             name: agent.name,
@@ -85,6 +93,7 @@ impl DirectoryNames {
             administrator: agent.administrator,
             can_redact: agent.can_redact,
             teams: agent.teams,
+            out_of_office: absences.remove(&agent.agent),
         });
         Self {
             workspace: directory.workspace,
@@ -107,9 +116,14 @@ pub(super) struct Encoded {
 }
 
 async fn encode(state: &AppState, tenant: TenantId) -> Result<Arc<Encoded>, Problem> {
-    let (directory, hidden) = futures::future::try_join(load(state, tenant), modules::hidden(state, tenant)).await?;
+    let (directory, hidden, absences) = futures::future::try_join3(
+        load(state, tenant),
+        modules::hidden(state, tenant),
+        out_of_office::all(state, tenant),
+    )
+    .await?;
     let encoded = runtime::task::spawn_blocking(move || {
-        let json = serde_json::to_vec(&DirectoryNames::new(directory, hidden)).ok()?;
+        let json = serde_json::to_vec(&DirectoryNames::new(directory, hidden, absences)).ok()?;
         let mut gzip = Vec::new();
         GzEncoder::new(&json[..], Compression::default())
             .read_to_end(&mut gzip)

@@ -210,5 +210,8 @@ fn reassignment_label(reason: &UnassignReason) -> Option<&'static str> {
         UnassignReason::Reassigned => "reassigned",
         UnassignReason::Scheduled => "scheduled",
         UnassignReason::OwnerFull => "owner_full",
+        UnassignReason::Away => "away",
+        UnassignReason::OutOfOffice => "out_of_office",
+        UnassignReason::Deactivated => "deactivated",
     })
 }

@@ -51,7 +51,7 @@ pub struct BoardCounts {
     pub offers: u32,
     /// The number of conversations that are assigned to an agent or in wrap-up.
     pub serving: u32,
-    /// The number of available agents, including those at capacity.
+    /// The number of available agents, including those at capacity. Bots do not count.
     pub available: u32,
     /// The longest current wait in milliseconds, or null if no conversation is waiting.
     pub longest_wait_ms: Option<u64>,
@@ -94,9 +94,12 @@ pub fn build_wallboard(tenant: &Tenant, at_ms: Millis, scope: &QueueScope) -> Wa
     let live = live_of(tenant, at_ms, scope, &views);
     let mut available: BTreeMap<QueueId, u32> = BTreeMap::new();
     let mut agents = Vec::with_capacity(views.len());
+    let mut all_available = 0;
     for view in views {
+        let count = u32::from(view.presence == Presence::Available && !view.settings.is_bot());
+        all_available += count;
         for queue in view.settings.queues.keys() {
-            *available.entry(*queue).or_default() += u32::from(view.presence == Presence::Available);
+            *available.entry(*queue).or_default() += count;
         }
         agents.push(BoardAgent {
             id: view.agent,
@@ -140,7 +143,7 @@ pub fn build_wallboard(tenant: &Tenant, at_ms: Millis, scope: &QueueScope) -> Wa
             waited_ms: at_ms.saturating_sub(since_ms),
         })
     };
-    let mut total = counts(tenant.counts(), live.agents[0], longest.first());
+    let mut total = counts(tenant.counts(), all_available, longest.first());
     if !scope.is_all() {
         total.waiting = queues.iter().map(|queue| queue.counts.waiting).sum();
         total.offers = queues.iter().map(|queue| queue.counts.offers).sum();

@@ -74,6 +74,43 @@ async fn reassigning_moves_what_it_can_and_reports_the_rest() {
 }
 
 #[tokio::test]
+async fn out_of_office_is_listed_hands_over_and_ends_when_the_agent_is_available() {
+    let (rig, sue, aiko) = (super::rig().await, supervisor(), agent("aiko"));
+    rig.assigned_conversation().await;
+    let start = json!({"customer": "eve", "channel": "email", "to": {"external": true}, "message": {"text": "hi"}});
+    let started = rig.post("/v1/conversations", &sue, start).await.ok();
+    let email = started["receipt"]["conversation"].as_str().unwrap();
+    let (path, own) = (format!("/v1/conversations/{email}"), "/v1/me/out-of-office");
+    rig.call("PATCH", &path, &sue, json!({"assignee": AIKO})).await.ok();
+    let absence = async || {
+        let names = rig.get("/v1/directory/names", &sue).await.ok();
+        let mut agents = names["agents"].as_array().unwrap().iter();
+        agents.find(|one| one["name"] == "aiko").unwrap()["out_of_office"].clone()
+    };
+    assert_eq!(absence().await, Value::Null);
+
+    let past = json!({"enabled": true, "until_ms": 1});
+    assert_eq!(rig.call("PUT", own, &aiko, past).await.problem().1, "invalid");
+    let other = format!("/v1/agents/{AIKO}/out-of-office");
+    rig.call("PUT", &other, &sue, json!({"enabled": true})).await.ok();
+    assert_eq!(absence().await, json!({}));
+    assert!(presence(&rig).await.contains("offline"));
+    assert_eq!(rig.get(&path, &sue).await.ok()["assignee_name"], "aiko");
+
+    let until_ms = runtime::clock::now_ms() + 86_400_000;
+    let body = json!({"enabled": true, "until_ms": until_ms, "hand_over": true});
+    rig.call("PUT", own, &aiko, body).await.ok();
+    assert_eq!(absence().await, json!({"until_ms": until_ms}));
+    assert_eq!(rig.get(&path, &sue).await.ok()["assignee_name"], Value::Null);
+
+    rig.post("/v1/me/sign-in", &aiko, json!({})).await.ok();
+    assert_eq!(absence().await, Value::Null);
+    rig.call("PUT", own, &aiko, json!({"enabled": true})).await.ok();
+    rig.call("PUT", &other, &sue, json!({"enabled": false})).await.ok();
+    assert_eq!(absence().await, Value::Null);
+}
+
+#[tokio::test]
 async fn a_supervisor_in_a_team_cannot_act_on_other_agents() {
     let rig = super::rig().await;
     rig.resource("team", "empty", json!({"queues": []})).await.ok();

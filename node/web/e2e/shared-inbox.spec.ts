@@ -170,10 +170,20 @@ test("a supervisor sets an agent's status, reassigns their work and signs them o
   await expect(page.getByText("1 of 2 stays with Mia Berg")).toBeVisible();
   expect((await sue.conversation(email.id)).assignee_name).toBe("Ken Sato");
 
-  await button("Sign out").click();
+  await button("Set status").click();
+  await page.getByRole("menuitemradio", { name: "Offline" }).click();
   await page.getByRole("alertdialog").getByRole("button", { name: "Sign out" }).click();
   await expect(agent.getByRole("button", { name: "Your status: Offline" })).toBeVisible();
   expect((await sue.conversation(chat.id)).phase).toBe("waiting");
+
+  await button("Set status").click();
+  await page.getByRole("menuitem", { name: "Out of office" }).click();
+  await button("Turn on").click();
+  await expect(agent.getByRole("button", { name: "Your status: Out of office" })).toBeVisible();
+  await button("Reassign all").click();
+  await expect(page.getByRole("option", { name: "Mia Berg" })).toContainText("Out of office");
+  await agent.getByRole("button", { name: "Go online" }).first().click();
+  await expect(page.getByRole("option", { name: "Mia Berg" })).toContainText("Available");
 
   const notified = async () => JSON.stringify(await mia.get("/v1/me/notifications"));
   await expect.poll(notified).toContain("Sue Okafor changed your status");

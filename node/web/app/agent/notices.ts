@@ -82,7 +82,10 @@ function report(frame: Extract<ServerFrame, { agent_seq: number }>, before: Agen
   if (frame.type === "offer_ended" || frame.type === "invitation_ended") {
     if (frame.outcome === "expired") add("missed", t("agent.notice.missed", { name }));
   } else if (frame.type === "unassigned") {
-    if (["closed", "transferred", "scheduled", "signed_out"].includes(frame.reason) || isOwnChange(conversation))
+    if (
+      ["closed", "transferred", "scheduled", "signed_out", "out_of_office"].includes(frame.reason) ||
+      isOwnChange(conversation)
+    )
       return;
     const reason = `agent.notice.reason.${frame.reason}`;
     add("unassigned", t("agent.notice.unassigned", { name }), { detail: isMessageKey(reason) ? t(reason) : undefined });

@@ -9,6 +9,17 @@ export type Status = Schemas["RequestedPresence"] | { state: "offline" };
 
 export const STATUS_DOTS = { available: "available", away: "away", draining: "busy", offline: "offline" } as const;
 
+/** The status of an agent who works on what they take and receives nothing else. The server knows this reason. */
+export const BUSY = { state: "away", reason: "busy" } as const;
+
+/** Returns the statuses that receive no new conversations: Busy, a plain Away, and the workspace's own. */
+export function awayStatuses(custom: { name: string }[] = []) {
+  const names = custom.map(({ name }) => name);
+  // A workspace's own "Away" replaces the built-in one.
+  const builtIn = [BUSY.reason, "away"].filter((reason) => !names.some((name) => name.toLowerCase() === reason));
+  return [...builtIn, ...names].map((reason) => ({ state: "away", reason }) as const);
+}
+
 /** Converts a presence. `disconnected` ends when this tab connects, so it maps to the status that then returns. */
 export function statusOf(presence: Presence): Status {
   if (typeof presence === "string") return { state: presence };

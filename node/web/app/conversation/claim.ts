@@ -1,4 +1,5 @@
 import type { Conversation, ConversationUpdate } from "@kaiwa/sdk";
+import { BUSY } from "@/agent/status";
 import {
   command,
   conversationQuery,
@@ -8,12 +9,15 @@ import {
   updateConversation,
   useAgentState,
 } from "@/data";
+import { t } from "@/i18n";
+import { toast } from "@/ui";
 import { accessTo } from "./access";
 
-/** Live work needs a presence. Away provides one without attracting offers. */
-export async function ensurePresence(reason: string): Promise<void> {
-  if (useAgentState.getState().presence === "offline")
-    await command({ type: "sign_in", presence: { state: "away", reason } });
+/** Live work needs a presence. Away provides one without attracting offers. Returns whether it signed in. */
+export async function ensurePresence(reason: string): Promise<boolean> {
+  if (useAgentState.getState().presence !== "offline") return false;
+  await command({ type: "sign_in", presence: { state: "away", reason } });
+  return true;
 }
 
 /** Makes the user the assignee. Throws `already_assigned` if a colleague took an unassigned conversation first. */
@@ -24,7 +28,8 @@ export async function claim(current: Conversation, update?: ConversationUpdate):
     await queryClient.fetchQuery({ ...conversationQuery(conversation), staleTime: 0 });
     return;
   }
-  if (current.live) await ensurePresence("busy");
+  if (current.live && (await ensurePresence(BUSY.reason)))
+    toast.success(t("agent.status.nowBusy"), { description: t("agent.status.nowBusy.detail") });
   await updateConversation(conversation, { ...update, assignee: getSession().agent, if_unassigned: !current.assignee });
 }
 

@@ -1,6 +1,7 @@
 import type { Presence, Schemas } from "@kaiwa/sdk";
 import { CalendarClock, UserRoundX } from "lucide-react";
 import { type ReactNode, useState } from "react";
+import { absenceLabel } from "@/agent/outOfOffice";
 import { STATUS_DOTS, statusName, statusOf } from "@/agent/status";
 import {
   errorMessage,
@@ -42,11 +43,12 @@ interface TriggerProps {
 }
 
 /** Returns a list item with an agent's avatar, and their status if it is known. */
-export function agentItem({ agent, name, bot }: Schemas["DirectoryName"], presence?: Presence): PickerItem {
+export function agentItem(member: Schemas["DirectoryName"], presence?: Presence): PickerItem {
+  const { agent, name, bot } = member;
   const status = presence && statusOf(presence);
   const dot = status && STATUS_DOTS[status.state];
   const leading = <Avatar name={name} size="sm" kind={bot ? "bot" : "person"} presence={dot} />;
-  return { id: agent, label: name, leading, trailing: status && statusName(status) };
+  return { id: agent, label: name, leading, trailing: absenceLabel(member) ?? (status && statusName(status)) };
 }
 
 /** Chooses an agent ID, or `null` to unassign. The user is listed first. */

@@ -1,28 +1,43 @@
-import { ChevronDown } from "lucide-react";
+import { ChevronDown, Plane } from "lucide-react";
 import { useState } from "react";
-import { STATUS_DOTS, type Status, statusId, statusName, statusOf } from "@/agent/status";
+import { absenceLabel } from "@/agent/outOfOffice";
+import { awayStatuses, STATUS_DOTS, type Status, statusId, statusName, statusOf } from "@/agent/status";
+import { OutOfOfficeDialog } from "@/conversation/dialogs/OutOfOfficeDialog";
 import { attempt } from "@/conversation/operations";
 import { AssigneePicker } from "@/conversation/pickers";
 import { api, errorMessage, refreshLists, unwrap, useDirectory, useNames } from "@/data";
 import { t } from "@/i18n";
-import { Button, ConfirmDialog, Menu, MenuItem, MenuTrigger, PresenceDot, toast } from "@/ui";
+import {
+  Button,
+  ConfirmDialog,
+  Menu,
+  MenuItem,
+  MenuSection,
+  MenuSeparator,
+  MenuTrigger,
+  PresenceDot,
+  toast,
+} from "@/ui";
 import type { Agent } from "./model";
 
-/** The buttons with which a supervisor sets an agent's status, signs them out and reassigns their conversations. */
+/** The buttons with which a supervisor sets an agent's status and reassigns their conversations. */
 export function AgentControls({ agent: { id, name, presence } }: { agent: Agent }) {
-  const custom = useDirectory().data?.statuses ?? [];
-  const { agentName } = useNames();
+  const custom = useDirectory().data?.statuses;
+  const { agentName, member } = useNames();
+  const [isEditingAbsence, setEditingAbsence] = useState(false);
   const [isSigningOut, setSigningOut] = useState(false);
   // `null` returns the conversations to their queues.
   const [assignee, setAssignee] = useState<string | null>();
   const params = { path: { agent: id } };
-  const statuses: Exclude<Status, { state: "offline" }>[] = [
+  const statuses: Status[] = [
     { state: "available" },
-    ...custom.map(({ name }) => ({ state: "away", reason: name }) as const),
+    ...awayStatuses(custom),
     { state: "draining" },
+    { state: "offline" },
   ];
 
-  async function choose(status: (typeof statuses)[number]) {
+  async function choose(status: Status) {
+    if (status.state === "offline") return setSigningOut(true);
     await unwrap(api.PUT("/v1/agents/{agent}/presence", { params, body: { presence: status } }));
     toast.success(t("live.control.statusSet", { name, status: statusName(status) }));
   }
@@ -43,30 +58,34 @@ export function AgentControls({ agent: { id, name, presence } }: { agent: Agent 
 
   return (
     <>
-      {presence !== "offline" && (
-        <>
-          <MenuTrigger>
-            <Button size="sm" iconEnd={ChevronDown}>
-              {t("live.control.status")}
-            </Button>
-            <Menu selectionMode="single" selectedKeys={[statusId(statusOf(presence))]}>
-              {statuses.map((status) => (
-                <MenuItem
-                  key={statusId(status)}
-                  id={statusId(status)}
-                  leading={<PresenceDot presence={STATUS_DOTS[status.state]} />}
-                  onAction={() => attempt(() => choose(status))}
-                >
-                  {statusName(status)}
-                </MenuItem>
-              ))}
-            </Menu>
-          </MenuTrigger>
-          <Button size="sm" onPress={() => setSigningOut(true)}>
-            {t("live.control.signOut")}
-          </Button>
-        </>
-      )}
+      <MenuTrigger>
+        <Button size="sm" iconEnd={ChevronDown}>
+          {t("live.control.status")}
+        </Button>
+        <Menu>
+          {presence !== "offline" && (
+            <>
+              <MenuSection selectionMode="single" selectedKeys={[statusId(statusOf(presence))]}>
+                {statuses.map((status) => (
+                  <MenuItem
+                    key={statusId(status)}
+                    id={statusId(status)}
+                    leading={<PresenceDot presence={STATUS_DOTS[status.state]} />}
+                    onAction={() => attempt(() => choose(status))}
+                  >
+                    {statusName(status)}
+                  </MenuItem>
+                ))}
+              </MenuSection>
+              <MenuSeparator />
+            </>
+          )}
+          <MenuItem icon={Plane} description={t("agent.absence.hint")} onAction={() => setEditingAbsence(true)}>
+            {absenceLabel(member(id)) ?? t("agent.absence")}
+          </MenuItem>
+        </Menu>
+      </MenuTrigger>
+      {isEditingAbsence && <OutOfOfficeDialog agent={id} onClose={() => setEditingAbsence(false)} />}
       <AssigneePicker value={id} onChange={setAssignee}>
         <Button size="sm" iconEnd={ChevronDown}>
           {t("live.control.reassign")}

@@ -1,6 +1,7 @@
 import { ArrowDown, ArrowUp, Users } from "lucide-react";
 import { useState } from "react";
 import { useFilter } from "react-aria-components";
+import { absenceLabel } from "@/agent/outOfOffice";
 import { namedChoices, useDirectory, useNames } from "@/data";
 import { t } from "@/i18n";
 import { Avatar, EmptyState, formatDuration, formatNumber, Panel, SearchField, Select, Table, usePager } from "@/ui";
@@ -22,12 +23,15 @@ const ORDERS: Record<(typeof COLUMNS)[number], (a: Agent, b: Agent) => number> =
   load: (a, b) => b.load - a.load,
 };
 
+type Group = AgentState | "online" | "bots";
+
 const isOnline = ({ presence }: Agent) => presence !== "offline";
 
 export function AgentStatus({ agent }: { agent: Agent }) {
+  const absence = absenceLabel(useNames().member(agent.id));
   return (
     <span className={styles.status} data-state={stateOf(agent)}>
-      {statusLabel(agent)}
+      {(!isOnline(agent) && absence) || statusLabel(agent)}
     </span>
   );
 }
@@ -36,7 +40,7 @@ export function AgentStatus({ agent }: { agent: Agent }) {
 export function AgentTable({ board, onOpen }: { board: Wallboard; onOpen?: (agent: string) => void }) {
   const [text, setText] = useState("");
   const [team, setTeam] = useState(ALL_TEAMS);
-  const [state, setState] = useState<AgentState | "online">("online");
+  const [state, setState] = useState<Group>("online");
   const [order, setOrder] = useState<keyof typeof ORDERS>("name");
   const { contains } = useFilter({ sensitivity: "base" });
   const directory = useDirectory().data;
@@ -45,7 +49,10 @@ export function AgentTable({ board, onOpen }: { board: Wallboard; onOpen?: (agen
   const matches = board.agents.filter(
     ({ id, name }) => (team === ALL_TEAMS || member(id)?.teams.includes(team)) && contains(name, text.trim()),
   );
-  const groups = { online: matches.filter(isOnline), ...Object.groupBy(matches, stateOf) };
+  const { people = [], bots } = Object.groupBy(matches, ({ id }) => (member(id)?.bot ? "bots" : "people"));
+  const groups = { online: people.filter(isOnline), bots, ...Object.groupBy(people, stateOf) };
+  const shown: Group[] = ["online", ...AGENT_STATES];
+  if (directory?.agents.some(({ bot }) => bot)) shown.push("bots");
   const sorted = (groups[state] ?? []).toSorted((a, b) => ORDERS[order](a, b) || byName(a, b));
   const { rows, pager } = usePager(sorted, PAGE_SIZE, [text, team, state, order].join());
   const teams = namedChoices("team", directory?.teams);
@@ -79,7 +86,7 @@ export function AgentTable({ board, onOpen }: { board: Wallboard; onOpen?: (agen
       className={styles.agents}
     >
       <div className={styles.states}>
-        {(["online", ...AGENT_STATES] as const).map((id) => (
+        {shown.map((id) => (
           <button key={id} type="button" aria-pressed={id === state} onClick={() => setState(id)}>
             <StateCount state={id} count={groups[id]?.length} />
           </button>
@@ -89,7 +96,11 @@ export function AgentTable({ board, onOpen }: { board: Wallboard; onOpen?: (agen
         <EmptyState
           compact
           icon={Users}
-          title={t(board.agents.some(isOnline) ? "live.agents.noMatch" : "live.agents.none")}
+          title={t(
+            board.agents.some((agent) => isOnline(agent) && !member(agent.id)?.bot)
+              ? "live.agents.noMatch"
+              : "live.agents.none",
+          )}
         />
       ) : (
         <Table label={t("live.agents")}>
@@ -147,7 +158,7 @@ export function AgentTable({ board, onOpen }: { board: Wallboard; onOpen?: (agen
   );
 }
 
-function StateCount({ state, count = 0 }: { state: AgentState | "online"; count?: number }) {
+function StateCount({ state, count = 0 }: { state: Group; count?: number }) {
   return (
     <span className={styles.status} data-state={state}>
       {t(`live.state.${state}`)} <strong>{formatNumber(count)}</strong>
@@ -157,8 +168,9 @@ function StateCount({ state, count = 0 }: { state: AgentState | "online"; count?
 
 /** All online agents at once, for a screen that nobody scrolls. */
 export function AgentGrid({ board }: { board: Wallboard }) {
-  const online = board.agents.filter(isOnline);
-  const groups = Object.groupBy(board.agents, stateOf);
+  const { member } = useNames();
+  const online = board.agents.filter((agent) => isOnline(agent) && !member(agent.id)?.bot);
+  const groups = Object.groupBy(online, stateOf);
   return (
     <Panel title={t("live.agents")} className={styles.agents}>
       <div className={styles.states}>

@@ -1,8 +1,18 @@
-import { ChartNoAxesColumn, ChevronDown, CircleDot, Headset, Power } from "lucide-react";
+import { ChartNoAxesColumn, ChevronDown, CircleDot, Headset, Plane, Power } from "lucide-react";
 import { lazy, Suspense, useState } from "react";
-import { STATUS_DOTS, type Status, setStatus, statusId, statusName, statusOf } from "@/agent/status";
+import { absenceLabel } from "@/agent/outOfOffice";
+import {
+  awayStatuses,
+  BUSY,
+  STATUS_DOTS,
+  type Status,
+  setStatus,
+  statusId,
+  statusName,
+  statusOf,
+} from "@/agent/status";
 import { AudioSettingsDialog } from "@/calls/lazy";
-import { useAgentState, useCan, useDirectory, useOfflineStart } from "@/data";
+import { useAgentState, useCan, useDirectory, useNames, useOfflineStart, useSession } from "@/data";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import { Isolated } from "@/navigation/Isolated";
@@ -22,6 +32,14 @@ import styles from "./StatusMenu.module.css";
 
 const CapacityNotice = lazyPage(() => import("./CapacityNotice"), "CapacityNotice");
 const PerformanceDialog = lazy(async () => ({ default: (await import("./PerformanceDialog")).PerformanceDialog }));
+const OutOfOfficeDialog = lazy(async () => ({
+  default: (await import("@/conversation/dialogs/OutOfOfficeDialog")).OutOfOfficeDialog,
+}));
+
+function hintOf(status: Status): string | undefined {
+  if (status.state !== "away") return t(`agent.status.${status.state}.hint`);
+  return status.reason === BUSY.reason ? t("agent.status.busy.hint") : undefined;
+}
 
 /** The user's status, and a menu to change it. Renders nothing for users who do not handle conversations. */
 export function StatusMenu() {
@@ -32,15 +50,18 @@ export function StatusMenu() {
 }
 
 function StatusControls({ current }: { current: Status }) {
-  const custom = useDirectory().data?.statuses ?? [{ name: "" }];
+  const custom = useDirectory().data?.statuses;
+  const me = useSession().agent;
+  const absence = absenceLabel(useNames().member(me));
   const liveCount = useAgentState(({ active }) => Object.values(active).filter(({ live }) => live).length);
   const isBusy = useAgentState(({ active }) => Object.keys(active).length > 0);
-  const [dialog, setDialog] = useState<"performance" | "audio" | "offline">();
+  const [dialog, setDialog] = useState<"performance" | "audio" | "offline" | "absence">();
   const [isPending, setPending] = useState(false);
   const isOffline = current.state === "offline";
+  const currentName = isOffline && absence ? t("agent.absence") : statusName(current);
   const statuses: Status[] = [
     { state: "available" },
-    ...custom.map(({ name }) => ({ state: "away", reason: name }) as const),
+    ...awayStatuses(custom),
     ...(isOffline ? [] : [{ state: "draining" } as const]),
     { state: "offline" },
   ];
@@ -62,6 +83,15 @@ function StatusControls({ current }: { current: Status }) {
       icon: CircleDot,
       run: () => choose(status),
     })),
+    {
+      id: "agent.absence",
+      label: t("agent.absence"),
+      detail: absence && t("agent.absence.isOn"),
+      keywords: t("agent.absence.keywords"),
+      group,
+      icon: Plane,
+      run: () => setDialog("absence"),
+    },
     {
       id: "agent.performance",
       label: t("agent.performance.title"),
@@ -85,13 +115,9 @@ function StatusControls({ current }: { current: Status }) {
         </Button>
       )}
       <MenuTrigger>
-        <Button
-          variant="ghost"
-          iconEnd={ChevronDown}
-          aria-label={t("agent.status.current", { status: statusName(current) })}
-        >
+        <Button variant="ghost" iconEnd={ChevronDown} aria-label={t("agent.status.current", { status: currentName })}>
           <PresenceDot presence={STATUS_DOTS[current.state]} />
-          <span className={styles.name}>{statusName(current)}</span>
+          <span className={styles.name}>{currentName}</span>
         </Button>
         <Menu
           placement="bottom end"
@@ -114,7 +140,7 @@ function StatusControls({ current }: { current: Status }) {
                     <PresenceDot presence={STATUS_DOTS[status.state]} />
                   </span>
                 }
-                description={status.state === "away" ? undefined : t(`agent.status.${status.state}.hint`)}
+                description={hintOf(status)}
                 onAction={() => choose(status)}
               >
                 {statusName(status)}
@@ -122,6 +148,13 @@ function StatusControls({ current }: { current: Status }) {
             ))}
           </MenuSection>
           <MenuSeparator />
+          <MenuItem
+            icon={Plane}
+            description={t(absence ? "agent.absence.onHint" : "agent.absence.hint")}
+            onAction={() => setDialog("absence")}
+          >
+            {absence ?? t("agent.absence")}
+          </MenuItem>
           <MenuItem icon={ChartNoAxesColumn} onAction={() => setDialog("performance")}>
             {t("agent.performance.title")}
           </MenuItem>
@@ -142,6 +175,7 @@ function StatusControls({ current }: { current: Status }) {
       <Suspense>
         {dialog === "performance" && <PerformanceDialog onClose={() => setDialog(undefined)} />}
         {dialog === "audio" && <AudioSettingsDialog onClose={() => setDialog(undefined)} />}
+        {dialog === "absence" && me && <OutOfOfficeDialog agent={me} onClose={() => setDialog(undefined)} />}
       </Suspense>
     </div>
   );

@@ -75,6 +75,20 @@ test("B16: a name saved in the side panel renames the customer and is found", as
   await expect(page).toHaveURL(new RegExp(`/${chat.number}$`));
 });
 
+test("an address that the customer mistyped is corrected in the contact and the chat", async ({ workspace, mia, open }) => {
+  const chat = await workspace.chat("Mara", "Hello?", { attributes: { email: "mara@exmaple.org" } });
+  await mia.accept(chat.id);
+  const page = await open(mia, chat.path);
+  await button(page, "Edit contact").click();
+  const email = page.getByRole("dialog").getByRole("textbox", { name: "Email" });
+  await expect(email).toHaveValue("mara@exmaple.org");
+  await email.fill("mara@example.org");
+  await button(page, "Save").click();
+  await expect(card(page).getByRole("img", { name: "Unverified: Set by staff" })).toBeVisible();
+  await expect(card(page)).not.toContainText("exmaple");
+  expect(await mia.get(`/v1/conversations/${chat.id}/follow-up`)).toMatchObject({ address: "mara@example.org" });
+});
+
 test("task 25: duplicate contacts are merged with a preview, and unmerged", async ({ workspace, sue, open }) => {
   await workspace.email({ subject: "Wholesale prices", text: "Do you have a price list?" });
   await workspace.chat("Paula", "Any news?", { attributes: { email: "paula.marsh@example.org" } });

@@ -33,6 +33,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 
+use crate::contact_corrections::correct_chats;
 use crate::contact_input::{conflict, new_record_number};
 use crate::conversation_list::{field_filter, search_text, with_summary};
 
@@ -192,7 +193,8 @@ pub struct ContactUpdateRequest {
     /// unless the contact is an anonymous visitor.
     #[schema(max_items = 64)]
     pub add_addresses: Vec<CustomerAddress>,
-    /// The addresses to remove from the contact.
+    /// The addresses to remove from the contact, including unverified ones in `provided`. In the contact's open chats
+    /// that you may change, an added address replaces the removed one that the customer typed.
     #[schema(max_items = 64)]
     pub remove_addresses: Vec<CustomerAddress>,
 }
@@ -554,19 +556,32 @@ pub async fn patch(
     Staff(identity): Staff,
     key: RequestKey,
     PathParams(customer): PathParams<String>,
-    JsonBody(news): JsonBody<ContactUpdateRequest>,
+    JsonBody(mut news): JsonBody<ContactUpdateRequest>,
 ) -> Reply<Contact> {
-    let known = ContactValidator::of(&state, identity.tenant).await?.read(news, "")?;
     let customer = CustomerId(customer);
+    let before = state.query(identity.tenant, query::Contact(customer.clone())).await?;
+    // What a customer typed was never normalized, so it is removed as it was written.
+    let is_typed = |removed: &mut CustomerAddress| {
+        let mut provided = before.iter().flat_map(|contact| contact.provided.values());
+        provided.any(|detail| detail.value == removed.address)
+    };
+    let typed: Vec<_> = news.remove_addresses.extract_if(.., is_typed).collect();
+    let mut known = ContactValidator::of(&state, identity.tenant).await?.read(news, "")?;
+    known.extend(typed.into_iter().map(|removed| ContactUpdate::Address {
+        channel: Channel(removed.channel),
+        address: removed.address,
+        theirs: false,
+        source: VerificationSource::Customer,
+    }));
     // `commit_updates` checks the contact of each update, and an empty request has no updates.
     if known.is_empty() {
         scope::check_contact(&*state.backend, &identity, &customer).await?;
     }
     // A value that stayed under a merged ID would still appear in the profile.
     let removals: Vec<_> = known.iter().filter_map(removal).collect();
-    let mut updates: Vec<_> = known.into_iter().map(|known| (customer.clone(), known)).collect();
+    let mut updates: Vec<_> = known.iter().map(|known| (customer.clone(), known.clone())).collect();
     if !removals.is_empty()
-        && let Some(contact) = state.query(identity.tenant, query::Contact(customer.clone())).await?
+        && let Some(contact) = &before
     {
         scope::check_contact(&*state.backend, &identity, &customer).await?;
         for id in contact.ids().filter(|id| **id != customer) {
@@ -574,6 +589,7 @@ pub async fn patch(
         }
     }
     let axum::Json(receipt) = commit_updates(&state, &identity, key, updates).await?;
+    Box::pin(correct_chats(&state, &identity, &customer, &known)).await?;
     let id_only = Contact {
         customer: customer.0.clone(),
         ..Contact::default()

@@ -39,6 +39,7 @@ mod changes;
 pub mod companies;
 pub mod contact_blocking;
 mod contact_changes;
+mod contact_corrections;
 pub mod contact_csv;
 pub mod contact_export;
 pub mod contact_import;

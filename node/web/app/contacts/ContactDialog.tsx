@@ -7,7 +7,7 @@ import { Select, TextField } from "@/ui";
 import { AddressFields, addressChanges, addressRows } from "./AddressFields";
 import { withUndo } from "./actions";
 import { CompanyPicker } from "./CompanyPicker";
-import { fieldLabel, fieldText } from "./display";
+import { editableAddresses, fieldLabel, fieldText } from "./display";
 import styles from "./Forms.module.css";
 import { type CustomField, customFields, parseValue } from "./fields";
 import { type CompanyRef, type Contact, refreshContacts, updateContact } from "./queries";
@@ -24,7 +24,8 @@ export function ContactDialog({ contact: current, onCreated, onClose }: ContactD
   const [contact] = useState(current);
   const custom = customFields(useResources("customer_field").data);
   const [edits, setEdits] = useState<Record<string, string>>({});
-  const [rows, setRows] = useState(() => addressRows(contact?.addresses ?? []));
+  const addresses = contact ? editableAddresses(contact) : [];
+  const [rows, setRows] = useState(() => addressRows(addresses));
   const canCreateCompany = useCanInAllQueues("contacts:write");
   const verifies = useCanInAllQueues("contacts:merge");
   // A company without an ID is created on saving.
@@ -57,7 +58,7 @@ export function ContactDialog({ contact: current, onCreated, onClose }: ContactD
     // Whether an address is verified depends on who adds it, and Undo must not change that.
     const comesBackAsItWas = ({ channel, address, verification }: Contact["addresses"][number]) =>
       verification.verified === verifies || !removed.some((one) => one.channel === channel && one.address === address);
-    await (before.addresses.every(comesBackAsItWas) ? withUndo(t("contacts.updated"), apply) : apply(true));
+    await (addresses.every(comesBackAsItWas) ? withUndo(t("contacts.updated"), apply) : apply(true));
   }
 
   async function save() {
@@ -73,7 +74,7 @@ export function ContactDialog({ contact: current, onCreated, onClose }: ContactD
           : null;
     }
     if (company?.company !== contact?.company?.company) fields.company_id = await companyId();
-    const body = { fields, ...addressChanges(contact?.addresses ?? [], rows) };
+    const body = { fields, ...addressChanges(addresses, rows) };
     if (contact) return edit(contact, body);
     const created = await unwrap(api.POST("/v1/contacts", { body }));
     await refreshContacts();

@@ -14,7 +14,21 @@ export function allAddresses({ addresses, provided }: Contact): Schemas["Contact
   const given = Object.entries({ email: provided.email, voice: provided.phone }).flatMap(([channel, detail]) =>
     detail ? { channel, address: detail.value, verification: detail.verification } : [],
   );
-  return [...addresses.toSorted((a, b) => Number(b.verification.verified) - Number(a.verification.verified)), ...given];
+  // Customers cannot store an address. The API uses their source for one that staff added without verifying it.
+  const stored = addresses.map((one) =>
+    one.verification.source === "customer"
+      ? { ...one, verification: { ...one.verification, source: "staff" as const } }
+      : one,
+  );
+  return [...stored.toSorted((a, b) => Number(b.verification.verified) - Number(a.verification.verified)), ...given];
+}
+
+/** Returns the addresses that staff can correct or remove. One from a token changes only with the token. */
+export function editableAddresses({ addresses, provided }: Contact): Schemas["ContactAddress"][] {
+  const typed = Object.entries({ email: provided.email, sms: provided.phone }).flatMap(([channel, detail]) =>
+    detail && !detail.verification.verified ? { channel, address: detail.value, verification: detail.verification } : [],
+  );
+  return [...addresses, ...typed];
 }
 
 export const emailOf = (contact: Contact) => allAddresses(contact).find(({ address }) => address.includes("@"));

@@ -1,4 +1,4 @@
-import { lazy, Suspense } from "react";
+import { createElement, lazy, Suspense } from "react";
 
 // The numbering plans are large, so they load with the first number. If that fails, numbers stay unformatted.
 const PhoneNumber = lazy(async () => {
@@ -29,4 +29,11 @@ export function Identifier({ children: text, wraps }: IdentifierProps) {
       <PhoneNumber number={text} />
     </Suspense>
   );
+}
+
+/** An `Identifier` for a narrow column. An email address wraps before its `@` or a dot, and not within a word. */
+export function WrappingIdentifier({ children: text }: { children: string }) {
+  if (!/^\S+@\S+$/.test(text)) return <Identifier>{text}</Identifier>;
+  const parts = text.split(/(?=[@.])/).flatMap((part, index) => (index ? [createElement("wbr"), part] : [part]));
+  return createElement("span", null, ...parts);
 }

@@ -174,6 +174,8 @@ struct ContactFacts {
     fields: BTreeMap<String, Value>,
     field_sources: BTreeMap<String, VerificationSource>,
     addresses: BTreeMap<(Channel, String), VerificationSource>,
+    /// The addresses that were ever removed, in lowercase. Typing one into a chat does not bring it back.
+    removed: BTreeSet<String>,
     others: BTreeSet<CustomerId>,
     part_of: Option<CustomerId>,
     created_by: Option<AgentId>,
@@ -207,6 +209,7 @@ impl ContactFacts {
                 theirs,
                 source,
             } => {
+                self.removed.extend((!theirs).then(|| address.to_lowercase()));
                 let address = (channel, address);
                 match theirs {
                     true => add_address(&mut self.addresses, address, source),
@@ -481,7 +484,7 @@ impl CustomerRows<'_> {
             created_by: facts.created_by.filter(|_| facts.others.is_empty()),
             merges: Vec::new(),
         };
-        let direct = facts.others;
+        let (direct, mut removed) = (facts.others, facts.removed);
         let mut rest: VecDeque<_> = direct.iter().cloned().collect();
         seen = BTreeSet::from([main]);
         while let Some(other) = rest.pop_front().filter(|_| seen.len() < MERGED_MAX) {
@@ -512,6 +515,7 @@ impl CustomerRows<'_> {
                 add_address(&mut profile.addresses, address, source);
             }
             profile.changed_at_ms = profile.changed_at_ms.max(facts.changed_at_ms);
+            removed.extend(facts.removed);
             rest.extend(facts.others);
             profile.others.push(other);
         }
@@ -521,7 +525,9 @@ impl CustomerRows<'_> {
                 .keys()
                 .any(|(_, address)| address.eq_ignore_ascii_case(value))
         };
-        profile.provided.retain(|_, detail| !is_address(&detail.value));
+        let is_removed =
+            |detail: &ProvidedDetail| !detail.source.is_verified() && removed.contains(&detail.value.to_lowercase());
+        profile.provided.retain(|_, detail| !is_address(&detail.value) && !is_removed(detail));
         profile.company = self.membership(&profile)?;
         // A conversation's ID starts with its time.
         profile.last_conversation_at_ms = latest.map(|id| (id.0 >> 80) as Millis);

@@ -166,3 +166,21 @@ async fn the_signature_is_in_the_language_of_the_chat() {
     let sent = parse(&follow_up(&chat, seq, 0).await.unwrap());
     assert!(sent.text.contains("Viele Grüße, aiko"), "{}", sent.text);
 }
+
+#[tokio::test]
+async fn replies_follow_the_correction_of_a_typed_address() {
+    let (chat, aiko) = (Thread::chat(json!({})).await, agent("aiko"));
+    let typed = json!({"attributes": {"email": "Hana@exmaple.org", "phone": "090 1234"}});
+    let (attributes, ann) = (chat.path("attributes"), customer("ann"));
+    chat.rig.call("PATCH", &attributes, &ann, typed).await.ok();
+    let correction = json!({
+        "add_addresses": [{"channel": "email", "address": HANA}],
+        "remove_addresses": [{"channel": "email", "address": "Hana@exmaple.org"}, {"channel": "sms", "address": "090 1234"}],
+    });
+    let contact = chat.rig.call("PATCH", "/v1/contacts/ann", &aiko, correction).await.ok();
+    assert_eq!(contact["provided"], json!({}));
+    assert_eq!(chat.rig.get(&chat.path("follow-up"), &aiko).await.ok()["address"], HANA);
+    let view = chat.rig.get(&format!("/v1/conversations/{}", chat.id), &aiko).await.ok();
+    assert_eq!(view["attribute_verification"]["email"]["verified"], false);
+    assert_eq!(view["attributes"]["phone"], Value::Null);
+}

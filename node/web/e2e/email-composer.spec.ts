@@ -119,6 +119,19 @@ test("a reply does not renew a copy that a colleague has just revoked", async ({
   expect(shared.recipients.toSorted()).toEqual(["jon@example.org", email.from]);
 });
 
+test("a personal signature precedes the mailbox's", async ({ workspace, mia, open }) => {
+  const email = await workspace.email(QUESTION);
+  const ui = emailEditor(await open(mia, email.path));
+  await ui.editor().fill("A new lid is on its way.");
+  await ui.press("Edit my signature");
+  await ui.dialog.getByRole("textbox").fill("Teapot desk");
+  await ui.submit("Save");
+  await expect(ui.root).toContainText("Teapot desk");
+  await ui.editor().press("Control+Enter");
+  const sent = await workspace.mailbox.receive(email.from, /new lid/);
+  expect(sent.text).toMatch(/Teapot desk\s+Mia Berg, Customer care/);
+});
+
 test("a refused reply stays a draft, and can leave out Cc, signature and history", async ({ workspace, mia, open }) => {
   const email = await workspace.email({ ...QUESTION, cc: "jon@example.org" });
   const ui = emailEditor(await open(mia, email.path));

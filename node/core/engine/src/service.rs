@@ -529,6 +529,9 @@ impl AppState {
         if records.version(profiles::PERSONAL_RESPONSES, &profile).await? > 0 {
             records.delete(profiles::PERSONAL_RESPONSES, &profile).await?;
         }
+        if records.version(profiles::SIGNATURES, &profile).await? > 0 {
+            records.delete(profiles::SIGNATURES, &profile).await?;
+        }
         let member = (by.tenant, agent);
         if self.backend.metadata().staff.contains_key(&member) {
             self.update_member(member, Some(false), Some(None)).await?;

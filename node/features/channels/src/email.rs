@@ -25,6 +25,7 @@ mod redaction;
 mod render;
 pub(crate) mod routes;
 pub(crate) mod setup;
+mod signatures;
 mod smtp;
 mod state;
 mod test_email;

@@ -6,7 +6,8 @@ use axum::http::Extensions;
 use engine::actors::sink::Sink;
 use engine::feature::{Dependency, EntryType, HistoryType};
 use engine::service::addresses::ChannelDrivers;
-use engine::service::subjects::{About, Export, Store, StoredKind};
+use engine::service::profiles::SIGNATURES;
+use engine::service::subjects::{About, Export, Retention, Store, StoredKind};
 use engine::watch::Topic;
 use engine::{AppState, Engine, Feature};
 use files::FileService;
@@ -67,6 +68,7 @@ impl Feature for ChannelsFeature {
         let about = About::Conversation(Export::Included);
         let mut kinds = Vec::from(scheduled::stored_kinds());
         kinds.push(widget::visit::STORED_KIND);
+        kinds.push(StoredKind::records(SIGNATURES.name(), About::Staff).kept_for(Retention::UNTIL_DELETED));
         kinds.push(StoredKind::new(Store::History, CustomerChanged::KIND, about));
         kinds
     }

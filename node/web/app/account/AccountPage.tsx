@@ -1,10 +1,12 @@
 import { useQuery } from "@tanstack/react-query";
+import { useState } from "react";
 import { PersonalResponsesCard } from "@/composer/canned/lazy";
+import { SignatureDialog } from "@/composer/email/lazy";
 import { api, unwrap, useCan, useSession } from "@/data";
 import { t } from "@/i18n";
 import { Isolated } from "@/navigation/Isolated";
 import { PublicProfileCard } from "@/settings/people/PublicProfileCard";
-import { Avatar, Banner, Card, ErrorState, LinkButton, PageHeader, SkeletonRows, usePageTitle } from "@/ui";
+import { Avatar, Banner, Button, Card, ErrorState, LinkButton, PageHeader, SkeletonRows, usePageTitle } from "@/ui";
 import styles from "./AccountPage.module.css";
 import { PasskeysCard } from "./PasskeysCard";
 import { PasswordCard } from "./PasswordCard";
@@ -38,6 +40,7 @@ function Security() {
 export function AccountPage() {
   const { name, email, isEmbedded, agent } = useSession();
   const meetsCustomers = useCan("conversations:handle");
+  const [isSigning, setSigning] = useState(false);
   usePageTitle(t("account.title"));
   return (
     <>
@@ -51,6 +54,18 @@ export function AccountPage() {
           </div>
         </div>
         {meetsCustomers && <PublicProfileCard agent={agent} isOwn />}
+        {meetsCustomers && (
+          <Card
+            title={t("agent.signature.title")}
+            description={t("agent.signature.hint")}
+            action={<Button onPress={() => setSigning(true)}>{t("agent.signature.edit")}</Button>}
+          />
+        )}
+      {isSigning && (
+        <Isolated onError={() => setSigning(false)}>
+          <SignatureDialog onClose={() => setSigning(false)} />
+        </Isolated>
+      )}
         <Isolated>{meetsCustomers && <PersonalResponsesCard />}</Isolated>
         <Card
           title={t("agent.notice.title")}

@@ -1,10 +1,11 @@
 import { useNavigate } from "@tanstack/react-router";
-import { Bell, Download, Keyboard, Languages, LogOut, Monitor, Moon, Sun, UserRound } from "lucide-react";
+import { Bell, Download, Keyboard, Languages, LogOut, Monitor, Moon, Signature, Sun, UserRound } from "lucide-react";
 import { lazy, useState } from "react";
 import { Button } from "react-aria-components";
+import { SignatureDialog } from "@/composer/email/lazy";
 import { hasDrafts } from "@/conversation/drafts/drafts";
 import { useOutbox } from "@/conversation/outbox/store";
-import { errorMessage, signOut, useAgentState, useSession } from "@/data";
+import { errorMessage, signOut, useAgentState, useCan, useSession } from "@/data";
 import { LANGUAGES, language, nativeName, setLanguage, t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import { Isolated } from "@/navigation/Isolated";
@@ -22,6 +23,8 @@ export function UserMenu() {
   const currentTheme = usePreferences((state) => state.theme);
   const { install } = useInstallPrompt();
   const [showsHelp, setShowsHelp] = useState(false);
+  const canSign = useCan("conversations:handle");
+  const [isSigning, setSigning] = useState(false);
   const [isConfirming, setConfirming] = useState(false);
   const [losesText, setLosesText] = useState(false);
   const isChatting = useAgentState(({ active }) =>
@@ -67,6 +70,20 @@ export function UserMenu() {
     })),
     { id: "signOut", label: t("shell.signOut"), group, icon: LogOut, destructive: true, run: requestSignOut },
   ]);
+  useCommands(
+    [
+      {
+        id: "signature",
+        label: t("agent.signature.edit"),
+        keywords: t("agent.signature.keywords"),
+        group,
+        icon: Signature,
+        searchOnly: true,
+        run: () => setSigning(true),
+      },
+    ],
+    canSign,
+  );
 
   return (
     <>
@@ -139,6 +156,11 @@ export function UserMenu() {
       >
         {losesText && t("shell.unsent.detail")} {isChatting && t("shell.chatting.detail")}
       </ConfirmDialog>
+      {isSigning && (
+        <Isolated onError={() => setSigning(false)}>
+          <SignatureDialog onClose={() => setSigning(false)} />
+        </Isolated>
+      )}
       {showsHelp && (
         <Isolated onError={() => setShowsHelp(false)}>
           <ShortcutsDialog onOpenChange={setShowsHelp} />

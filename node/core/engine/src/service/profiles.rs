@@ -1,4 +1,4 @@
-//! The names and pictures under which agents appear to customers, and their personal canned responses.
+//! The names and pictures under which agents appear to customers, and their personal canned responses and signatures.
 //!
 //! A profile is a record. Its picture is a small `data:` URL, so it needs no file storage or cleanup.
 
@@ -17,6 +17,9 @@ pub const PROFILES: Collection<StoredProfile> = Collection::new("agents.profiles
 
 /// Each agent's personal canned responses, by agent ID. [`AppState::remove_agent`] deletes them too.
 pub const PERSONAL_RESPONSES: Collection<Vec<PersonalCannedResponse>> = Collection::new("agents.canned_responses");
+
+/// Each agent's email signature in Markdown, by agent ID. [`AppState::remove_agent`] deletes it too.
+pub const SIGNATURES: Collection<String> = Collection::new("agents.signatures");
 
 /// A canned response that only its author sees.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

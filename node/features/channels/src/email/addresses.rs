@@ -106,9 +106,10 @@ impl SendingAccount {
         Mailbox { name, address }
     }
 
-    /// Returns the signature in Markdown, or an empty string if there is none.
-    pub(super) fn signature(&self, agent: Option<&str>) -> String {
-        render_signature(&self.settings.signature, agent.unwrap_or_default(), &self.settings.name).unwrap_or_default()
+    /// Returns the agent's `personal` signature and the mailbox's in Markdown, or an empty string if there is neither.
+    pub(super) fn signature(&self, agent: Option<&str>, personal: &str) -> String {
+        let own = render_signature(&self.settings.signature, agent.unwrap_or_default(), &self.settings.name);
+        super::signatures::combine(personal, &own.unwrap_or_default())
     }
 
     pub(super) fn attachments_max_bytes(&self) -> u64 {

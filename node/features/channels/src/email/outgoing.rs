@@ -27,6 +27,7 @@ use super::draft::Drafter;
 use super::history::{History, agent, attachment, author, body};
 use super::render::{self, Rendered};
 use super::unread::{EarlierReplies, settles_earlier};
+use super::signatures;
 use crate::channel::SendResult;
 use crate::message::{OutboundEmail, OutboundMessage};
 
@@ -69,6 +70,12 @@ pub(crate) async fn prepare(
 
 fn unsendable(reason: impl Into<String>) -> Problem {
     Problem::unprocessable("invalid_value", reason.into())
+}
+
+/// The name and the personal signature of an entry's author.
+struct Signer {
+    name: Option<String>,
+    signature: String,
 }
 
 /// Consecutive entries by one author that leave as one email.
@@ -128,8 +135,8 @@ impl Outgoing<'_> {
                 return self.follow_up(&history, entry, read_until).await;
             }
             let email = if let Some(name) = &message.external {
-                let bot_name = self.bot_name(entry).await?;
-                self.participant_copy(&history, entry, name, bot_name)
+                let signer = self.signer(entry).await?;
+                self.participant_copy(&history, entry, name, &signer)
             } else if let Some(past) = history.email(message.seq) {
                 Some(past.email.clone())
             } else if is_attached(&history, entry, false) {
@@ -244,16 +251,20 @@ impl Outgoing<'_> {
         }
     }
 
-    /// Returns the display name of the entry's author, if that is a bot.
-    async fn bot_name(&self, entry: &Entry) -> Result<Option<String>, Problem> {
-        match agent(entry) {
-            Some(writer) => display_names::of_bot(self.state, self.tenant, writer).await,
-            None => Ok(None),
-        }
+    /// Returns how the entry's author signs.
+    async fn signer(&self, entry: &Entry) -> Result<Signer, Problem> {
+        let bot_name = match agent(entry) {
+            Some(writer) => display_names::of_bot(self.state, self.tenant, writer).await?,
+            None => None,
+        };
+        Ok(Signer {
+            name: bot_name.or_else(|| agent_name(self.state, self.tenant, agent(entry))),
+            signature: signatures::personal(self.state, self.tenant, agent(entry)).await?,
+        })
     }
 
     /// Returns the email for an ordinary message. Only staff reply to all, quote and sign.
-    fn derive(&self, history: &History, entry: &Entry, expiries: Option<&Expiries>, bot_name: Option<String>) -> Email {
+    fn derive(&self, history: &History, entry: &Entry, expiries: Option<&Expiries>, signer: &Signer) -> Email {
         let (message, drafter) = (self.message, self.drafter(history, expiries));
         let mut draft = match message.external {
             Some(_) => drafter.side(entry.seq - 1),
@@ -261,11 +272,9 @@ impl Outgoing<'_> {
         };
         let is_staff =
             !message.is_automatic && !matches!(author(entry), Some(Author::Customer | Author::External { .. }));
-        let name = bot_name
-            .or_else(|| agent_name(self.state, self.tenant, agent(entry)))
-            .filter(|_| is_staff);
+        let name = signer.name.as_deref().filter(|_| is_staff);
         match is_staff {
-            true => draft.composition.signature = self.account.signature(name.as_deref()),
+            true => draft.composition.signature = self.account.signature(name, &signer.signature),
             false => draft.composition.quoted.clear(),
         }
         // An earlier email of a chat may have gone to another address, and a quote would have only its last reply.
@@ -282,7 +291,7 @@ impl Outgoing<'_> {
         };
         Email {
             automatic: message.is_automatic.then(|| reason.to_owned()),
-            ..draft.into_email(self.account, name.as_deref())
+            ..draft.into_email(self.account, name)
         }
     }
 
@@ -312,17 +321,17 @@ impl Outgoing<'_> {
     async fn record(&self, history: &History, entry: &Entry, mut bundle: Bundle) -> Result<Option<Email>, Problem> {
         let of = bundle.entries.pop().unwrap_or(entry.seq);
         let expiries = grants::expiries(&*self.state.backend, self.tenant, entry.conversation).await?;
-        let bot_name = self.bot_name(entry).await?;
+        let signer = self.signer(entry).await?;
         let mut email = Email {
             attachments: bundle.attachments,
-            ..self.derive(history, entry, expiries.as_ref(), bot_name)
+            ..self.derive(history, entry, expiries.as_ref(), &signer)
         };
         if let Some(composition) = email.composition.as_mut()
             && self.message.read_until.is_some()
             && !composition.signature.is_empty()
             && let Some(signature) = self.translated_signature(entry).await?
         {
-            composition.signature = signature;
+            composition.signature = signatures::combine(&signer.signature, &signature);
         }
         if let Some(composition) = &mut email.composition {
             composition.quoted.extend(bundle.first_unread);
@@ -364,7 +373,7 @@ impl Outgoing<'_> {
         history: &History,
         entry: &Entry,
         participant: &str,
-        bot_name: Option<String>,
+        signer: &Signer,
     ) -> Option<Email> {
         let original = history.email(entry.seq);
         let is_listed = |email: &Email| {
@@ -377,7 +386,7 @@ impl Outgoing<'_> {
             |entry| matches!(&entry.kind, EntryKind::ExternalParticipant { name, joined: true } if name == participant),
         );
         let side = added.map_or(entry.seq, |added| added.seq);
-        let mut email = self.derive(history, entry, None, bot_name);
+        let mut email = self.derive(history, entry, None, signer);
         email.side = Some(side);
         email.references = vec![message_id(entry.conversation, side, email.side, 0, &email.from.address)];
         email.attachments.extend(attachment(entry));

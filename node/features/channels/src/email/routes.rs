@@ -21,13 +21,14 @@ use utoipa_axum::router::OpenApiRouter;
 use self::context::DraftContext;
 use self::model::{DraftMode, DraftParams, EmailDraft, EmailMode, EmailSender, EmailSenderList, SendEmailRequest};
 use super::addresses::{AddressSet, SendingAccounts, agent_name};
-use super::render;
+use super::{render, signatures};
 
 pub(crate) fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(send_email))
         .routes(routes!(email_draft))
         .routes(routes!(email_senders))
+        .merge(signatures::routes())
 }
 
 /// Returns the people other than the customer who get the next reply to all or a reply that waits for delivery, as their
@@ -133,7 +134,8 @@ pub(crate) async fn compose_email(
         draft.composition.quoted.clear();
     }
     if request.signature.unwrap_or(true) {
-        draft.composition.signature = account.signature(agent.as_deref());
+        let personal = signatures::personal(state, identity.tenant, identity.agent()).await?;
+        draft.composition.signature = account.signature(agent.as_deref(), &personal);
     }
     draft.composition.is_composed = true;
     let mut email = draft.into_email(account, agent.as_deref());
@@ -193,13 +195,14 @@ async fn email_draft(
     let context = DraftContext::load(&state, identity.tenant, view, params.in_reply_to).await?;
     let (account, draft) = context.draft(mode, params.account.as_deref())?;
     let agent = agent_name(&state, identity.tenant, identity.agent());
+    let personal = signatures::personal(&state, identity.tenant, identity.agent()).await?;
     let participants = context.view.features.external_participants.iter();
     let participants = participants.filter(|_| matches!(mode, DraftMode::Reply | DraftMode::ReplyAll));
     let zone = render::time_zone(&state, identity.tenant).await?;
     Ok(axum::Json(EmailDraft {
         account: account.name.clone(),
         from: account.sender(agent.as_deref()),
-        signature: account.signature(agent.as_deref()),
+        signature: account.signature(agent.as_deref(), &personal),
         in_reply_to: draft.parent,
         to: draft.to,
         cc: draft.cc,
@@ -229,6 +232,7 @@ async fn email_draft(
 async fn email_senders(State(state): State<AppState>, Caller(identity): Caller) -> Reply<EmailSenderList> {
     let accounts = SendingAccounts::load(&state, identity.tenant).await?;
     let agent = agent_name(&state, identity.tenant, identity.agent());
+    let personal = signatures::personal(&state, identity.tenant, identity.agent()).await?;
     let senders = accounts
         .0
         .iter()
@@ -237,7 +241,7 @@ async fn email_senders(State(state): State<AppState>, Caller(identity): Caller) 
             account: account.name.clone(),
             channel: account.channel.clone(),
             from: account.sender(agent.as_deref()),
-            signature: account.signature(agent.as_deref()),
+            signature: account.signature(agent.as_deref(), &personal),
             attachments_max_bytes: account.attachments_max_bytes(),
         });
     Ok(axum::Json(EmailSenderList {

@@ -15,8 +15,10 @@ import {
 import { deleteFiles, stageFiles, storeFiles } from "@/conversation/drafts/files";
 import { IMAGE_TYPES } from "@/conversation/transcript/Attachment";
 import { Markdown } from "@/conversation/transcript/Markdown";
+import { useCan } from "@/data";
 import { t } from "@/i18n";
-import { Banner, ConfirmDialog, IconButton, ToggleIconButton } from "@/ui";
+import { Isolated } from "@/navigation/Isolated";
+import { Banner, Button, ConfirmDialog, IconButton, ToggleIconButton } from "@/ui";
 import composer from "../Composer.module.css";
 import joined from "../SendButtons.module.css";
 import { Tools } from "../Tools";
@@ -25,6 +27,7 @@ import { isComposing, useDraftEditor } from "../useDraftEditor";
 import { useSuggestions } from "../useSuggestions";
 import styles from "./Email.module.css";
 import { EnvelopeFields } from "./EnvelopeFields";
+import { SignatureDialog } from "./lazy";
 import { type EmailDefaults, envelopeOf, forwardedFiles } from "./message";
 
 interface EmailEditorProps {
@@ -63,6 +66,8 @@ export function EmailEditor({
   const email = envelopeOf(mode, draft.email, defaults);
   const isForward = email.action === "forward";
   const [isDiscarding, setDiscarding] = useState(false);
+  const canSign = useCan("conversations:handle");
+  const [isSigning, setSigning] = useState(false);
   // Until the user starts writing, the previews would only take room from the transcript.
   const [wasFocused, setWasFocused] = useState(false);
   const showsPreviews = wasFocused || !conversation || hasContent(draft) || isForward;
@@ -154,6 +159,11 @@ export function EmailEditor({
         {showsPreviews && email.signature && defaults?.signature && (
           <div className={styles.appended}>
             <Markdown text={defaults.signature} />
+            {canSign && (
+              <Button size="sm" variant="ghost" icon={Signature} onPress={() => setSigning(true)}>
+                {t("agent.signature.edit")}
+              </Button>
+            )}
           </div>
         )}
         {showsPreviews && email.quote && defaults?.quoted && (
@@ -197,6 +207,9 @@ export function EmailEditor({
             onChange={(signature) => change({ signature })}
           />
         )}
+        {canSign && defaults?.signature === "" && (
+          <IconButton icon={Signature} size="sm" label={t("agent.signature.edit")} onPress={() => setSigning(true)} />
+        )}
         {defaults?.quoted && !isForward && (
           <ToggleIconButton
             icon={MessageSquareQuote}
@@ -216,6 +229,11 @@ export function EmailEditor({
         )}
         <div className={clsx(joined.buttons, styles.send)}>{children}</div>
       </div>
+      {isSigning && (
+        <Isolated onError={() => setSigning(false)}>
+          <SignatureDialog onClose={() => setSigning(false)} />
+        </Isolated>
+      )}
       {isDiscarding && (
         <ConfirmDialog
           isOpen

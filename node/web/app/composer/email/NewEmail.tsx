@@ -3,12 +3,13 @@ import { SendHorizontal } from "lucide-react";
 import { emailOf } from "@/contacts/display";
 import type { Contact } from "@/contacts/queries";
 import { getDrafts, hasContent, updateDraft, useDrafts } from "@/conversation/drafts/drafts";
-import { ApiError, api, keys, unwrap } from "@/data";
+import { ApiError } from "@/data";
 import { t } from "@/i18n";
 import { Button, ErrorState, Tooltip } from "@/ui";
 import styles from "./Email.module.css";
 import { EmailEditor } from "./EmailEditor";
 import { submitEmail } from "./message";
+import { sendersQuery } from "./queries";
 
 interface NewEmailProps {
   /** The ID of the draft. */
@@ -23,10 +24,7 @@ interface NewEmailProps {
 /** Edits and sends the first email of a conversation. */
 export function NewEmail({ id, account, contact, onSent }: NewEmailProps) {
   const draft = useDrafts(id).reply;
-  const { data, error, refetch } = useQuery({
-    queryKey: [...keys.settings, "email-senders"],
-    queryFn: () => unwrap(api.GET("/v1/email-senders")),
-  });
+  const { data, error, refetch } = useQuery(sendersQuery);
   const sender = data?.senders.find((one) => one.account === account);
   const known = contact && emailOf(contact)?.address;
   const defaults = sender && { ...sender, to: known ? [{ name: contact.name, address: known }] : [] };

@@ -63,7 +63,7 @@ pub(crate) struct SendEmailRequest {
     /// Whether to quote the history. Defaults to `true`, except when `side` starts a side conversation. A forward
     /// always includes its message.
     pub quote: Option<bool>,
-    /// Whether to append the mailbox's signature. Defaults to `true`.
+    /// Whether to append the caller's and the mailbox's signatures. Defaults to `true`.
     pub signature: Option<bool>,
     /// The `epoch` of the assignment. Omit it to act on the current one.
     pub epoch: Option<u64>,

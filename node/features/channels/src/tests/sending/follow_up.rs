@@ -162,9 +162,13 @@ async fn the_signature_is_in_the_language_of_the_chat() {
     let chosen = json!({"attributes": {"chosen_language": "de"}});
     let (path, ann) = (chat.path("attributes"), customer("ann"));
     chat.rig.call("PATCH", &path, &ann, chosen).await.ok();
+    let (aiko, own) = (agent("aiko"), json!({"text": "**Tea** desk"}));
+    chat.rig.call("PUT", "/v1/me/signature", &aiko, own).await.ok();
     let seq = reply(&chat, "Hallo").await;
     let sent = parse(&follow_up(&chat, seq, 0).await.unwrap());
     assert!(sent.text.contains("Viele Grüße, aiko"), "{}", sent.text);
+    let (personal, _) = sent.text.split_once("Viele").unwrap();
+    assert!(personal.contains("Tea desk"), "{}", sent.text);
 }
 
 #[tokio::test]

@@ -1,0 +1,3 @@
+import { lazyPage } from "@/navigation/lazyPage";
+
+export const SignatureDialog = lazyPage(() => import("./SignatureDialog"), "SignatureDialog");

@@ -174,6 +174,7 @@ test("task 19: a forward has the original's files, and its thread stays away fro
   await ui.press("Send to third party");
   const sent = await workspace.mailbox.receive("kiln@example.net", QUESTION.text);
   expect(sent.attachments.map(({ filename }) => filename)).toEqual(["receipt.txt"]);
+  await expect(ui.log.locator("blockquote", { hasText: "Forwarded message from" })).toContainText(QUESTION.text);
 
   const answer = await workspace.deliverEmail({
     name: "Kiln",
@@ -222,6 +223,7 @@ test("task 19: a new email checks its recipients, and can be undone", async ({ w
   await ui.submit("Send");
   await page.getByRole("button", { name: "View", exact: true }).click();
   await expect(ui.log).toContainText("Your kettle is ready.");
+  await expect(ui.panel.getByRole("link", { name: "Ito, Kai" })).toBeVisible();
   const sent = await workspace.mailbox.receive("kai@example.org");
   expect(sent).toMatchObject({ subject: "Your repair", attachments: [{ filename: "invoice.txt" }] });
   expect(addresses(sent.to)).toEqual(["kai@example.org", "lea@example.org"]);

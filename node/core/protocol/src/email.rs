@@ -57,6 +57,9 @@ pub struct EmailEntry {
     /// The first entry of the side conversation that the email belongs to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub side: Option<Seq>,
+    /// The entry of the message that an outbound email forwards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub forwarded: Option<Seq>,
     /// How many items did not fit into the lists. Absent if they are complete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub omitted: Option<Omitted>,
@@ -65,8 +68,10 @@ pub struct EmailEntry {
 impl EmailEntry {
     /// Converts the stored email whose text is in the entry `of`.
     pub fn new(of: Seq, email: Email) -> Self {
+        let forward = email.composition.filter(|composition| composition.is_forward);
         Self {
             of,
+            forwarded: forward.and_then(|composition| composition.quoted.first().copied()),
             account: email.account,
             from: email.from,
             reply_to: email.reply_to,

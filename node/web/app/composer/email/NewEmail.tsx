@@ -39,7 +39,8 @@ export function NewEmail({ id, account, contact, onSent }: NewEmailProps) {
       const address = email.to[0]?.address;
       // The contact can read the conversation, so it is theirs only if the email still goes to them.
       const customer = email.contact?.address === address ? email.contact?.customer : undefined;
-      const attributes = { subject: email.subject.trim() };
+      const name = customer ? undefined : email.to[0]?.name;
+      const attributes = { subject: email.subject.trim(), ...(name ? { name } : undefined) };
       return { start: { channel: defaults.channel, customer, to: { account, address }, attributes } };
     });
     if (isSent) onSent();

@@ -95,6 +95,18 @@ function renderToken(token: MarkedToken, mentions: string[]): ReactNode {
   }
 }
 
+function textOf(token: MarkedToken): string {
+  const children = token.type === "list" ? token.items : "tokens" in token ? token.tokens : undefined;
+  if (!children) return "text" in token ? decode(token.text) : " ";
+  return children.map((child) => textOf(child as MarkedToken)).join(token.type === "list" ? " " : "");
+}
+
+/** Returns the words of Markdown, for a preview of one line. */
+export const withoutMarkup = (markdown: string): string =>
+  Lexer.lex(markdown, { gfm: true, breaks: true })
+    .map((token) => textOf(token as MarkedToken))
+    .join(" ");
+
 interface TextProps {
   text: string;
   /** Names to highlight where they follow an `@`. */

@@ -119,7 +119,7 @@ export function buildRows(entries: readonly TranscriptEntry[]): Row[] {
     } else if (content.kind === "download_failed" && target && authorOf(target.entry)) {
       target.failedDownloads = [...(target.failedDownloads ?? []), content];
     } else if (content.kind === "email" && target) {
-      Object.assign(target, { email: content, previousSubject: subject });
+      Object.assign(target, { email: content, previousSubject: subject, forwarded: bySeq.get(content.forwarded ?? 0) });
       if (content.side == null && !content.automatic) subject = content.subject || subject;
       for (const { file } of content.attachments) byFile.set(file, target);
       if (content.original) byFile.set(content.original, target);

@@ -23,6 +23,8 @@ export interface Row {
   details?: ChannelEvent;
   /** The message that this one replies to. */
   quoted?: Row;
+  /** The message that this email forwards. */
+  forwarded?: Row;
   edits?: ChannelEvent[];
   /** The latest edit or deletion by a member of staff. The row's entry already has the new text. */
   revision?: TranscriptEntry;

@@ -2,11 +2,13 @@ import { Lock, ShieldAlert } from "lucide-react";
 import { type ReactNode, useCallback, useMemo, useState } from "react";
 import { VerificationMark } from "@/contacts/VerificationMark";
 import { serverNow, useConversation } from "@/data";
+import { MARKDOWN } from "@/data/body";
 import { isMessageKey, serverNote, t } from "@/i18n";
 import { Avatar, Badge, Banner, Button, PrintNote, useNow, usePrintJob } from "@/ui";
+import { withoutMarkup } from "../Markdown";
 import { quoteMatters } from "../quotes";
 import { authorOf, fileEntryOf, type Tone } from "../rows";
-import type { EmailRow } from "../types";
+import type { EmailRow, Row } from "../types";
 import styles from "./Email.module.css";
 import { DeliveryFailure, EmailActions } from "./EmailActions";
 import { EmailBody } from "./EmailBody";
@@ -66,6 +68,33 @@ function SenderNotices({ email }: Pick<EmailRow, "email">) {
         </Banner>
       )}
     </>
+  );
+}
+
+function excerptOf(text: string, mediaType?: string | null): string {
+  if (mediaType === "text/html") return "";
+  return (mediaType === MARKDOWN ? withoutMarkup(text.slice(0, 1000)) : text).slice(0, 200);
+}
+
+/** The message that an outbound email forwards. The email's own card lists the files that went with it. */
+function Forwarded({ row: { entry, email } }: { row: Row }) {
+  const body = "body" in entry.content ? entry.content.body : undefined;
+  if (!body) return null;
+  return (
+    <blockquote className={styles.forwarded}>
+      <p className={styles.hint}>
+        {email ? t("email.forwardedFrom", { sender: formatMailbox(email.from) }) : t("email.forwardedMessage")}
+      </p>
+      <EmailBody
+        text={body.text === NO_TEXT ? "" : serverNote(body.text)}
+        mediaType={body.media_type ?? undefined}
+        isOutbound={false}
+        foldsQuotes={false}
+        translates={false}
+        files={[]}
+        sender={email?.from.address ?? ""}
+      />
+    </blockquote>
   );
 }
 
@@ -155,11 +184,12 @@ export function EmailCard({ row: received, tone, name, time, receipt, translates
         ) : (
           <button type="button" className={styles.excerpt} aria-expanded={false} onClick={() => setOpen(true)}>
             <span className="truncate">
-              {(stored?.media_type !== "text/html" && text.slice(0, 200)) || email.subject}
+              {excerptOf(text, stored?.media_type) || email.subject}
             </span>
             <span>{t("email.expand")}</span>
           </button>
         )}
+        {isExpanded && row.forwarded && <Forwarded row={row.forwarded} />}
         {content.isError && !content.data && (email.truncated || !row.redaction) && (
           <p className={styles.hint}>
             {t(email.truncated ? "email.truncated" : "email.htmlUnavailable")}{" "}

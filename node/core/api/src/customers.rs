@@ -37,6 +37,9 @@ use crate::contact_corrections::correct_chats;
 use crate::contact_input::{conflict, new_record_number};
 use crate::conversation_list::{field_filter, search_text, with_summary};
 
+/// The length of a transcript's beginning in which to look for the customer's first message.
+const OPENING_ENTRIES: usize = 16;
+
 /// Returns the routes that manage contacts.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
@@ -222,7 +225,7 @@ pub struct IdentifyVisitorRequest {
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
 pub struct ContactHistoryParams {
-    /// Whether to add `preview`, `contact_name` and `unread` to the conversations that you can read.
+    /// Whether to add `preview`, `first_question`, `contact_name` and `unread` to the conversations that you can read.
     pub previews: Option<bool>,
     /// The `next_cursor` value of the previous page. Omit it to get the first page.
     pub cursor: Option<ConversationId>,
@@ -684,7 +687,7 @@ pub async fn history(
         limit,
     };
     let queues = scope::history_queues(&identity);
-    let is_visible = |view: &ConversationView| queues.covers(view.queue) || identity.may_see(view);
+    let is_visible = |view: &ConversationView| (queues.covers(view.queue) || identity.may_see(view)) && !query::is_unanswered_transcript(view);
     let (views, next) = scope::visible_page(
         &*state.backend,
         identity.tenant,
@@ -700,6 +703,14 @@ pub async fn history(
         if params.previews == Some(true) && identity.may_see(view) {
             let summary = query::Summarize(view.conversation, (&identity).into());
             shown = with_summary(shown, state.query(identity.tenant, summary).await?);
+            if view.subject().is_none() && shown.preview.is_some() {
+                let opening = query::Entries {
+                    conversation: view.conversation,
+                    after: 0,
+                    limit: OPENING_ENTRIES,
+                };
+                shown.first_question = query::first_question(&state.query(identity.tenant, opening).await?);
+            }
         }
         conversations.push(shown);
     }

@@ -706,6 +706,10 @@ pub struct Conversation {
     /// The latest message or note. It appears in the same responses as `contact_name`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub preview: Option<crate::inbox::MessagePreview>,
+    /// The beginning of the customer's first message, if there is no subject. Only a contact's history with `previews`
+    /// has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_question: Option<String>,
     /// Whether the conversation is unresolved and either has an unanswered customer message that the caller has not
     /// read, or was marked as unread by the caller. It appears in the same responses as `contact_name`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -859,6 +863,7 @@ impl Conversation {
             waiting: None,
             contact_name: None,
             preview: None,
+            first_question: None,
             unread: None,
             // Empty for customers: see `Viewer::conversation`.
             queue: view.queue,

@@ -19,6 +19,7 @@ use crate::redact::third_party;
 use crate::revisions::EntryRevised;
 use crate::split::{self, ConversationSplit};
 use crate::surveys::scheduler::DelayedSurveys;
+use crate::transcript::TranscriptEmailed;
 use crate::{campaigns, conversions, export, redact, revisions, sidebar, surveys, transcript};
 
 /// The node feature that provides campaigns, surveys, conversion tracking, integrations and transcript export. It
@@ -50,6 +51,7 @@ impl Feature for EngagementFeature {
                 ConversationSplit::KIND,
                 About::Conversation(Export::Included),
             ),
+            StoredKind::new(Store::History, TranscriptEmailed::KIND, About::Conversation(Export::Included)),
             StoredKind::internal_records("transcripts.requests", requests),
             StoredKind::records(PERSONAL_RESPONSES.name(), About::Staff).kept_for(Retention::UNTIL_DELETED),
             StoredKind::records(attachments::FILES.name(), About::Staff)
@@ -63,6 +65,7 @@ impl Feature for EngagementFeature {
         vec![
             HistoryType::entry::<EntryRevised>(),
             HistoryType::entry::<ConversationSplit>(),
+            HistoryType::entry::<TranscriptEmailed>(),
         ]
     }
 

@@ -7,6 +7,7 @@ use axum::http::StatusCode;
 use channels::registry;
 use channels::widget::ChatOptions;
 use engine::executor::list_resources;
+use engine::feature::{Audience, EntryType};
 use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::service::abuse;
@@ -15,7 +16,7 @@ use engine::service::blocklist::Sender;
 use engine::service::commands::Start;
 use engine::service::profiles::StoredProfile;
 use engine::service::receipt::ReceiptBody;
-use engine::service::records::{Batch, Collection};
+use engine::service::records::{Batch, Collection, Transaction};
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, query, routes};
 use policy::resources::{ChannelAccount, Resource, Widget};
@@ -50,6 +51,19 @@ struct EmailRequest {
     fingerprint: u64,
     /// The conversation that carries the email. It can be created only once, even after the key has expired.
     email: ConversationId,
+}
+
+/// The transcript was emailed. Only staff see this entry.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub(crate) struct TranscriptEmailed {
+    /// The ID of the conversation that carries the email. Lists leave it out until the recipient replies.
+    other: ConversationId,
+}
+
+impl EntryType for TranscriptEmailed {
+    const KIND: &'static str = "transcript_emailed";
+    const AUDIENCE: Audience = Audience::Staff;
+    const VERBATIM_FIELDS: &'static [&'static str] = &["other"];
 }
 
 pub(crate) fn routes() -> OpenApiRouter<AppState> {
@@ -338,7 +352,26 @@ async fn email_transcript(
         reply_window_ms: REPLY_WINDOW_MS,
         pace_ms: 0,
     };
-    state.submit(&identity, key, command).await
+    let receipt = state.submit(&identity, key, command).await?;
+    Box::pin(note_email(&state, tenant, conversation, &receipt)).await;
+    Ok(receipt)
+}
+
+/// Adds a [`TranscriptEmailed`] entry. An archived conversation cannot take one, which must not fail a request whose
+/// email is already on its way.
+async fn note_email(state: &AppState, tenant: TenantId, conversation: ConversationId, sent: &ReceiptBody) {
+    let Some(other) = sent.conversation.filter(|_| !sent.repeated) else {
+        return;
+    };
+    let (records, mut transaction) = (state.records(tenant), Transaction::default());
+    transaction.add_entry(conversation, &TranscriptEmailed { other });
+    let outcome = match records.prepare(transaction).await {
+        Ok(command) => (state.backend.command(tenant, None, command).await.map(drop)).map_err(Problem::from),
+        Err(problem) => Err(problem),
+    };
+    if let Err(problem) = outcome {
+        tracing::info!(%tenant, %conversation, code = %problem.code, "an emailed transcript was not noted in its source");
+    }
 }
 
 /// Returns whether the tenant has signed `address` into the customer's token.

@@ -1,7 +1,7 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { Link } from "react-aria-components";
 import { referenceOf } from "@/data";
-import { describePreview } from "@/data/callMarker";
+import { describePreview, describeTopic } from "@/data/callMarker";
 import { ChannelIcon, channelLabel, RelativeTime, StatusBadge } from "@/ui";
 import { useOtherConversations } from "./queries";
 import styles from "./RecentConversations.module.css";
@@ -24,12 +24,12 @@ export function RecentConversations({ of, title, empty }: RecentConversationsPro
     <div className={styles.list}>
       {data.length ? title : empty}
       {data.slice(0, SHOWN_MAX).map((other) => {
-        const { conversation, channel, attributes, subject, preview, status, started_at_ms } = other;
+        const { conversation, channel, attributes, preview, status, started_at_ms } = other;
         return (
           <Link key={conversation} href={`/conversations/${referenceOf(other)}`}>
             <ChannelIcon channel={channel} size={14} />
             <span className="truncate">
-              {attributes?.["staff.summary"] ?? subject ?? describePreview(preview) ?? channelLabel(channel)}
+              {attributes?.["staff.summary"] ?? describeTopic(other) ?? describePreview(preview) ?? channelLabel(channel)}
             </span>
             {status && status !== "resolved" && <StatusBadge status={status} />}
             <RelativeTime compact at={started_at_ms} />

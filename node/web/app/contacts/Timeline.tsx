@@ -4,7 +4,7 @@ import { MessagesSquare } from "lucide-react";
 import { useRef } from "react";
 import { Link } from "react-aria-components";
 import { api, customerName, displayName, keys, refresh, unwrap, useNames, useWatch } from "@/data";
-import { describePreview } from "@/data/callMarker";
+import { describePreview, describeTopic } from "@/data/callMarker";
 import { locale, t } from "@/i18n";
 import {
   Button,
@@ -92,7 +92,9 @@ export function Timeline({ of }: { of: { customer: string } | { company: string 
 }
 
 function Item({ conversation, showsName }: { conversation: Conversation; showsName: boolean }) {
-  const { number, channel, subject, preview, status, tags } = conversation;
+  const { number, channel, preview, status, tags } = conversation;
+  const topic = describeTopic(conversation);
+  const latest = describePreview(preview);
   const assignee = useNames().assigneeName(conversation);
   // The server summarizes only the conversations that the user may read regardless of whom they are serving.
   const isRestricted = conversation.unread == null;
@@ -110,14 +112,13 @@ function Item({ conversation, showsName }: { conversation: Conversation; showsNa
       <Link href={`/conversations/${conversation.conversation}`} className={styles.item}>
         <span className={styles.title}>
           <span className="truncate">
-            {subject ||
-              describePreview(preview) ||
+            {topic || latest ||
               t("directory.timeline.untitled", { channel: channelLabel(channel) })}
           </span>
           {status && <StatusBadge status={status} />}
         </span>
         {isRestricted && t("directory.timeline.restricted")}
-        {subject && preview && <span className="truncate">{describePreview(preview)}</span>}
+        {topic && latest && latest !== topic && <span className="truncate">{latest}</span>}
         <span className={styles.facts}>
           {facts.filter(Boolean).join(" · ")}
           {tags?.map((tag) => (

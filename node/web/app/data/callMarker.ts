@@ -22,3 +22,7 @@ export function describePreview(preview?: { from: string; text: string } | null)
   if (preview.text.startsWith(NOT_IMPORTED)) return t("conversation.notImported");
   return describeJoinedMark(serverNote(preview.text));
 }
+
+/** Returns what a conversation in a contact's history is about: its subject, or else the customer's first message. */
+export const describeTopic = ({ subject, first_question: text }: { subject?: string | null; first_question?: string | null }) =>
+  subject || (text ? describePreview({ from: "customer", text }) : undefined);

@@ -4,13 +4,13 @@ import { Suspense } from "react";
 import { CallerMatches } from "@/calls/lazy";
 import { HISTORY_MAX, useOtherConversations } from "@/contacts/queries";
 import { ApiError, displayName, referenceOf, useDirectory } from "@/data";
-import { describePreview } from "@/data/callMarker";
+import { describePreview, describeTopic } from "@/data/callMarker";
 import { t } from "@/i18n";
 import { ChannelIcon, channelLabel, ErrorState, formatDate, Section, Skeleton, StatusBadge, statusLabel } from "@/ui";
 import styles from "./Panel.module.css";
 
 function Item({ conversation }: { conversation: Conversation }) {
-  const { channel, subject, preview, status, disposition, attributes, started_at_ms, tags = [] } = conversation;
+  const { channel, preview, status, disposition, attributes, started_at_ms, tags = [] } = conversation;
   useDirectory();
   const summary = attributes?.["staff.summary"] ?? attributes?.["staff.model_summary"];
   const outcome =
@@ -19,7 +19,7 @@ function Item({ conversation }: { conversation: Conversation }) {
     <Link to="/conversations/$number" params={{ number: referenceOf(conversation) }} className={styles.past}>
       <ChannelIcon channel={channel} size={14} />
       <span className={styles.lines}>
-        <span className="truncate">{subject || describePreview(preview) || channelLabel(channel)}</span>
+        <span className="truncate">{describeTopic(conversation) || describePreview(preview) || channelLabel(channel)}</span>
         <small className="truncate">
           {[formatDate(started_at_ms), ...outcome, ...tags.map((tag) => displayName("tag", tag))].join(" · ")}
         </small>

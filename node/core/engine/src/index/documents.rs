@@ -36,6 +36,9 @@ const CONTACT_HISTORY_MAX: usize = 20;
 pub(super) fn entry_text(entry: &Entry) -> Option<Cow<'_, str>> {
     match &entry.kind {
         EntryKind::Message { body, .. } | EntryKind::Note { body, .. } | EntryKind::Whisper { body, .. } => {
+            if body.media_type == text::markdown::MEDIA_TYPE {
+                return Some(Cow::Owned(text::markdown::to_text(&body.text)));
+            }
             let Some(rich) = RichMessage::of(&body.media_type, &body.text) else {
                 return Some(Cow::Borrowed(&body.text));
             };

@@ -13,7 +13,7 @@ use search::{Filter, TimeField};
 
 use super::documents::{EMAIL_DOMAIN, IS_COMPANY};
 use super::properties::{
-    DISPOSITION, MENTIONED, NUMBER, QUARANTINE, SLA_AT_RISK, SPAM, STATUS, TEAM, UNREAD, VISIBLE_TO_QUEUE, is,
+    DISPOSITION, MENTIONED, NUMBER, QUARANTINE, SLA_AT_RISK, SPAM, STATUS, TEAM, UNANSWERED_TRANSCRIPT, UNREAD, VISIBLE_TO_QUEUE, is,
 };
 use crate::query::{self, AssigneeFilter, ContactSelection, Replica, SearchContacts, SearchCriteria, SearchScope};
 
@@ -132,6 +132,9 @@ pub(super) fn conversations(replica: &Replica<'_>, criteria: &SearchCriteria) ->
     all.extend(criteria.sla_at_risk.map(|wanted| is(SLA_AT_RISK, wanted)));
     all.extend(criteria.spam.map(|spam| is(SPAM, spam)));
     all.extend(criteria.quarantine.map(|wanted| is(QUARANTINE, wanted)));
+    if criteria.hides_transcripts() && !criteria.excludes_closed() {
+        all.push(Filter::Not(Box::new(is(UNANSWERED_TRANSCRIPT, true))));
+    }
     all.extend(
         criteria
             .priority_min

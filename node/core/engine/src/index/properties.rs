@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use routing::event::ConversationView;
 use search::Filter;
 
-use crate::query::is_visible_to_queue;
+use crate::query::{is_unanswered_transcript, is_visible_to_queue};
 
 pub(super) const DISPOSITION: &str = "disposition";
 pub(super) const MENTIONED: &str = "mentioned";
@@ -16,6 +16,8 @@ pub(super) const SPAM: &str = "spam";
 pub(super) const STATUS: &str = "status";
 /// The team's name, which is empty if there is no team.
 pub(super) const TEAM: &str = "team";
+/// Present only if it is `true`.
+pub(super) const UNANSWERED_TRANSCRIPT: &str = "unanswered_transcript";
 /// The agents for whom the conversation is unread. The index lacks it, because a read receipt causes no indexing.
 pub(super) const UNREAD: &str = "unread";
 pub(super) const VISIBLE_TO_QUEUE: &str = "visible_to_queue";
@@ -39,6 +41,7 @@ pub(super) fn values<'a>(view: &'a ConversationView, name: &str) -> impl Iterato
         SPAM => flag(view.spam),
         STATUS => Some(view.status.as_str().into()),
         TEAM => Some(view.team.as_deref().unwrap_or_default().into()),
+        UNANSWERED_TRANSCRIPT if is_unanswered_transcript(view) => flag(true),
         VISIBLE_TO_QUEUE => flag(is_visible_to_queue(view)),
         _ => None,
     };
@@ -62,6 +65,7 @@ pub(super) fn all(view: &ConversationView) -> Vec<(String, String)> {
         SPAM,
         STATUS,
         TEAM,
+        UNANSWERED_TRANSCRIPT,
         VISIBLE_TO_QUEUE,
     ]
     .into_iter();

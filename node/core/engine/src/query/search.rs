@@ -6,6 +6,7 @@ pub use search::{Direction, Sort, SortKey};
 
 use protocol::access::QueueScope;
 use routing::command::ScheduleUntil;
+use routing::conversation::channels::TRANSCRIPT_OF;
 use routing::event::{ConversationView, Phase};
 use routing::helpdesk::ConversationStatus;
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId, Seq};
@@ -74,6 +75,11 @@ pub(crate) fn involved_agents(view: &ConversationView) -> impl Iterator<Item = A
 /// Returns whether the members of a conversation's queue may read it without being involved.
 pub(crate) fn is_visible_to_queue(view: &ConversationView) -> bool {
     matches!(view.phase, Phase::Waiting | Phase::Scheduled) || view.is_open_to_triage()
+}
+
+/// Returns whether a conversation only carries an emailed transcript. It is created closed, and a reply reopens it.
+pub fn is_unanswered_transcript(view: &ConversationView) -> bool {
+    view.attributes.contains_key(TRANSCRIPT_OF) && view.ended_at_ms == Some(view.started_at_ms)
 }
 
 /// The conditions of a [`Search`], all of which must hold. The default matches every conversation.
@@ -147,6 +153,13 @@ impl SearchCriteria {
     /// Returns whether [`Self::require_unread`] was called, so that any message or read receipt can change the result.
     pub fn requires_unread(&self) -> bool {
         self.fields.iter().any(|(name, _)| name == UNREAD_FIELD)
+    }
+
+    /// Returns whether [unanswered transcripts](is_unanswered_transcript) are left out. The encoding is frozen, so this
+    /// follows from leaving out the quarantine, as ordinary lists do. A filter on their attribute still finds them.
+    pub(crate) fn hides_transcripts(&self) -> bool {
+        let names_them = |name: &str| name.trim_start_matches("staff.") == TRANSCRIPT_OF.trim_start_matches("staff.");
+        self.quarantine == Some(false) && !self.fields.iter().any(|(name, _)| names_them(name))
     }
 
     /// Returns whether a [`Search`] with these conditions and `text` may need the index.

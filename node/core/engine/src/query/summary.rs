@@ -226,6 +226,13 @@ fn latest_preview(entries: &[Entry]) -> Option<(MessagePreview, bool)> {
     Some(message.unwrap_or((latest, is_file)))
 }
 
+/// Returns the text of the customer's first message among `entries`, as one short line.
+pub fn first_question(entries: &[Entry]) -> Option<String> {
+    let own = entries.iter().filter(|entry| is_from_customer(entry));
+    let mut previews = own.filter_map(|entry| latest_preview(std::slice::from_ref(entry)));
+    previews.find(|(_, is_file)| !is_file).map(|(preview, _)| preview.text)
+}
+
 /// Returns a body as plain text, or `None` if it is data for a program.
 fn plain_text(body: &Body) -> Option<String> {
     let is_readable = [RICH, "text/plain", text::markdown::MEDIA_TYPE]

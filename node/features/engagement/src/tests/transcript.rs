@@ -101,3 +101,32 @@ async fn a_customer_cannot_use_transcripts_to_send_spam() {
         (403, "transcript_not_allowed")
     );
 }
+
+#[tokio::test]
+async fn an_emailed_transcript_is_an_entry_of_its_chat_and_not_in_lists() {
+    let rig = crate::tests::rig().await;
+    let mailbox =
+        json!({"channel": "email", "email": {"address": "support@shop.example", "smtp": "smtp://127.0.0.1:9"}});
+    rig.resource("channel", "mail", mailbox).await.ok();
+    let id = rig.assigned_conversation().await.0;
+    let (path, sue) = (format!("/v1/conversations/{id}"), testing::supervisor());
+    for text in ["Where is my parcel?", "One more thing"] {
+        let message = json!({"body": {"text": text}});
+        rig.post(&format!("{path}/messages"), &customer("ann"), message).await.ok();
+    }
+    let to = json!({"address": "copy@example.org"});
+    let sent = rig.post(&format!("{path}/transcript"), &sue, to).await.ok();
+
+    let page = rig.get(&format!("{path}/entries"), &sue).await.ok();
+    let last = &page["entries"].as_array().unwrap().last().unwrap()["content"];
+    assert_eq!(last["kind"], "transcript_emailed");
+    assert_eq!(last["other"], sent["conversation"]);
+
+    let listed = async |url: &str| rig.get(url, &sue).await.ok()["conversations"].clone();
+    let copies = listed(&format!("/v1/conversations?field=staff.transcript_of:{id}")).await;
+    assert_eq!(copies[0]["conversation"], sent["conversation"]);
+    assert_eq!(listed("/v1/conversations").await.as_array().unwrap().len(), 1);
+    let history = listed("/v1/contacts/ann/conversations?previews=true").await;
+    assert_eq!(history.as_array().unwrap().len(), 1);
+    assert_eq!(history[0]["first_question"], "Where is my parcel?");
+}

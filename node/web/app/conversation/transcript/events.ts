@@ -145,6 +145,8 @@ export function describeEvent(content: EntryContent, names: Names): string {
       });
     case "split":
       return t(`conversation.event.split.${content.direction}`, { name: name || t("conversation.system") });
+    case "transcript_emailed":
+      return t("conversation.event.transcriptEmailed");
     case "customer_changed":
       return t("conversation.event.customerChanged", { name: name || t("conversation.system") });
     case "scheduled_reply":

@@ -179,6 +179,7 @@ const PROMINENT = [
   "merged",
   "split",
   "customer_changed",
+  "transcript_emailed",
   "rated",
   "undelivered",
   "callback_requested",

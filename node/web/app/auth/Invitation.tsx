@@ -19,14 +19,16 @@ export function Invitation({
 }) {
   const join: SubmitHandler = (field) => {
     useFlow.setState({ workspace });
-    return accept({ token, password: field("password") });
+    const entered = field("name").trim();
+    return accept({ token, name: entered === name ? undefined : entered, password: field("password") });
   };
   return (
     <AuthCard
       title={t("auth.join", { workspace: workspace_display_name ?? workspace })}
-      description={t("auth.joinHint", { name })}
+      description={t("auth.joinHint")}
     >
       <AuthForm submitLabel={t("auth.createAccount")} onSubmit={join}>
+        <RequiredField label={t("auth.yourName")} name="name" autoComplete="name" maxLength={64} defaultValue={name} />
         <EmailField value={email ?? ""} isReadOnly />
         <NewPasswordField />
       </AuthForm>

@@ -10,7 +10,7 @@ test.use({ tenantFile: SHOP.slice(0, SHOP.indexOf("[[secret]]")) });
 const MACRO = `[[macro]]
   name = "done"
   title = "Refund and finish"
-  actions = [{ type = "reply", text = "Refunded, {{ customer }}." }, { type = "set_status", status = "resolved" }]`;
+  actions = [{ type = "reply", text = "Refunded, {{ customer_first_name }}." }, { type = "set_status", status = "resolved" }]`;
 
 const selectAll = (page: Page) => page.getByRole("checkbox", { name: /Select all/ }).check({ force: true });
 

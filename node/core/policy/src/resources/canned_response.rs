@@ -13,14 +13,14 @@ use super::{Resource, ResourceScope, StaffFields};
 /// Matches the `{{ customer }}` and `{{ agent }}` placeholders in a canned response. The agent workspace substitutes
 /// them without a template engine, so keep this in sync with `node/web/app/composer/canned/placeholders.ts`.
 static PLACEHOLDER: LazyLock<Regex> =
-    LazyLock::new(|| Regex::new(r"\{\{ *(customer|agent) *\}\}").expect("the pattern is valid"));
+    LazyLock::new(|| Regex::new(r"\{\{ *(customer|agent)(_first_name)? *\}\}").expect("the pattern is valid"));
 
 /// A saved reply that agents pick by name. They can edit it before they send it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CannedResponse {
     /// The text of the reply. `{{ customer }}` and `{{ agent }}` are replaced with the customer's and the agent's name.
-    /// No other template syntax is supported.
+    /// `{{ customer_first_name }}` and `{{ agent_first_name }}` give its first word. No other template syntax is supported.
     #[schema(
         min_length = 1,
         max_length = 8000,
@@ -89,7 +89,7 @@ impl Resource for CannedResponse {
         }
         let rest = PLACEHOLDER.replace_all(&self.text, " ");
         let has_other_tags = ["{{", "{%", "{#"].into_iter().any(|tag| rest.contains(tag));
-        let error = "a canned response supports only `{{ customer }}` and `{{ agent }}`";
+        let error = "a canned response supports only `{{ customer }}` and `{{ agent }}`, with or without `_first_name`";
         has_other_tags.then(|| ("text", error.to_owned()))
     }
 }
@@ -106,6 +106,7 @@ mod tests {
     #[test]
     fn only_placeholders_that_the_workspace_fills_are_accepted() {
         assert_eq!(error_of("Hello, {{ customer }}. I am {{agent}}."), None);
+        assert_eq!(error_of("Hi {{ customer_first_name }}. {{ agent_first_name }}"), None);
         assert!(
             error_of("Hello, {customer}.")
                 .unwrap()

@@ -73,7 +73,7 @@ impl<'a> Planner<'a> {
         let names = variable_names(actions);
         let needs_contact = names
             .iter()
-            .any(|name| name == "customer" || name.starts_with("contact_"))
+            .any(|name| name.starts_with("customer") || name.starts_with("contact_"))
             || actions
                 .iter()
                 .any(|action| matches!(action, Action::StartConversation { .. }));
@@ -93,6 +93,10 @@ impl<'a> Planner<'a> {
             "number": view.map(|view| view.number),
             "subject": view.and_then(|view| view.subject()),
         });
+        for name in ["customer", "agent"] {
+            let first = json!(variables[name].as_str().and_then(|full| full.split_whitespace().next()));
+            variables[format!("{name}_first_name")] = first;
+        }
         for (name, value) in view.into_iter().flat_map(|view| view.fields()) {
             variables[format!("field_{name}")] = json!(Attribute::from(value));
         }
@@ -342,7 +346,7 @@ impl<'a> Planner<'a> {
 
 /// Returns the names of the template variables that have a verified value in the conversation or its contact.
 fn verified_variables(context: &Context, contact: Option<&Profile>) -> BTreeSet<String> {
-    let mut names = BTreeSet::from(["agent", "number"].map(str::to_owned));
+    let mut names = BTreeSet::from(["agent", "agent_first_name", "number"].map(str::to_owned));
     if let Some(view) = &context.view {
         for (name, verification) in verification_of(&view.attributes, &view.features.automated_attributes) {
             if let Some(field) = name.strip_prefix(FIELD_ATTRIBUTES).filter(|_| verification.verified) {
@@ -358,7 +362,7 @@ fn verified_variables(context: &Context, contact: Option<&Profile>) -> BTreeSet<
         if matches!(contact.fields.get("name"), Some(Value::Text(name)) if !name.is_empty())
             && names.contains("contact_name")
         {
-            names.insert("customer".to_owned());
+            names.extend(["customer", "customer_first_name"].map(str::to_owned));
         }
     }
     names

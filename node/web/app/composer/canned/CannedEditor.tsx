@@ -21,7 +21,7 @@ import styles from "./Canned.module.css";
 import { type CannedResponse, contentOf, isEmbedded, responseOf } from "./content";
 import { uploadCannedFile } from "./queries";
 
-const VARIABLES = ["customer", "agent"] as const;
+const VARIABLES = ["customer_first_name", "customer", "agent"] as const;
 /** The server's limit. */
 const FILES_MAX = 10;
 const EXTENSIONS = [formatting, stagedImage];

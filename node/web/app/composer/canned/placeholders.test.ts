@@ -10,7 +10,13 @@ test("a name adds no formatting, and a missing one leaves none", () => {
 test("names become placeholders only where they stand alone", () => {
   const names = { customer: "Ann Lee", agent: "Mia Berg" };
   expect(toPlaceholders("Hi Ann, Annual plans are at shop.example/Ann. Mia Berg", names)).toBe(
-    "Hi {{ customer }}, Annual plans are at shop.example/Ann. {{ agent }}",
+    "Hi {{ customer_first_name }}, Annual plans are at shop.example/Ann. {{ agent }}",
   );
-  expect(toPlaceholders("山田様、こんにちは", { customer: "山田 花子" })).toBe("{{ customer }}様、こんにちは");
+  expect(toPlaceholders("山田様、こんにちは", { customer: "山田 花子" })).toBe("{{ customer_first_name }}様、こんにちは");
+});
+
+test("a first name is the first word, and is left out like a full name", () => {
+  const template = "Thanks, {{ customer_first_name }}. {{ agent_first_name }}";
+  expect(fillMarkdown(template, { customer: "Mara Müller", agent: "Mia Berg" })).toBe("Thanks, Mara. Mia");
+  expect(fillMarkdown(template, { agent: "Mia" })).toBe("Thanks. Mia");
 });

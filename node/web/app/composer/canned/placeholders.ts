@@ -1,4 +1,6 @@
-const CUSTOMER = /\{\{ *customer *\}\}/.source;
+const CUSTOMER = /\{\{ *customer(?:_first_name)? *\}\}/.source;
+
+const firstName = (name: string) => name.trim().split(/\s/)[0] ?? "";
 
 export interface Names {
   /** Absent if the customer has no name by which to address them. */
@@ -7,7 +9,7 @@ export interface Names {
 }
 
 /**
- * Fills the `{{ customer }}` and `{{ agent }}` placeholders of a canned response.
+ * Fills the `{{ customer }}` and `{{ agent }}` placeholders of a canned response, and their `_first_name` forms.
  * If the customer's name is unknown, the text is reworded to do without it.
  */
 export function fillPlaceholders(template: string, names: Names): string {
@@ -18,7 +20,9 @@ export function fillPlaceholders(template: string, names: Names): string {
         .replace(new RegExp(`\\b(Dear) ${CUSTOMER}`, "gi"), "$1 customer")
         .replace(new RegExp(`^${CUSTOMER}[,、]? *(.?)`, "gm"), (_, first: string) => first.toUpperCase())
         .replace(new RegExp(`[,、]? ?${CUSTOMER}`, "g"), "");
-  return text.replace(/\{\{ *(customer|agent) *\}\}/g, (_, name: "customer" | "agent") => names[name] ?? "");
+  return text.replace(/\{\{ *(customer|agent)(_first_name)? *\}\}/g, (_, who: "customer" | "agent", isFirst?: string) =>
+    isFirst ? firstName(names[who] ?? "") : (names[who] ?? ""),
+  );
 }
 
 /** Like `fillPlaceholders`, for Markdown. Customers choose their names, so a name must not become a link. */
@@ -33,7 +37,8 @@ export function toPlaceholders(text: string, names: Partial<Names>): string {
   const variables = new Map<string, string>();
   for (const variable of ["agent", "customer"] as const) {
     const name = names[variable]?.trim() ?? "";
-    for (const form of [name, name.split(/\s/)[0] ?? ""]) if (form.length > 1) variables.set(form, variable);
+    if (firstName(name).length > 1) variables.set(firstName(name), `${variable}_first_name`);
+    if (name.length > 1) variables.set(name, variable);
   }
   if (!variables.size) return text;
   const forms = [...variables.keys()].sort((a, b) => b.length - a.length);

@@ -103,7 +103,7 @@ test("a macro runs on the selected conversations", async ({ workspace, mia, open
   await expect(ui.page.getByText("Ran the macro on 2 conversations")).toBeVisible();
   await expect(ui.rows).toHaveCount(0);
   const replies = await Promise.all(emails.map(async ({ id }) => (await mia.messages(id)).at(-1)));
-  expect(replies).toEqual(["Refunded, Ann Lee.", "Refunded, Bob Ray."]);
+  expect(replies).toEqual(["Refunded, Ann.", "Refunded, Bob."]);
 });
 
 test("a macro whose response is lost is not applied twice", async ({ workspace, mia, open }) => {
@@ -117,7 +117,7 @@ test("a macro whose response is lost is not applied twice", async ({ workspace, 
   await expect(ui.dialog).toContainText("The server did not confirm the change");
   await ui.submit("Run and send");
   await expect(ui.page.getByText("had already run")).toBeVisible();
-  expect((await mia.messages(email.id)).slice(1)).toEqual(["Refunded, Ann Lee."]);
+  expect((await mia.messages(email.id)).slice(1)).toEqual(["Refunded, Ann."]);
   expect((await mia.conversation(email.id)).status).toBe("resolved");
 });
 

@@ -74,14 +74,14 @@ test("a sent message becomes a canned response for the next customer", async ({ 
   await ui.log.getByText("it ships today").hover();
   await ui.log.getByRole("button", { name: "Message actions" }).last().click();
   await ui.page.getByRole("menuitem", { name: "Save as canned response" }).click();
-  await expect(field("Message")).toHaveText("Hi {{ customer }}, it ships today. {{ agent }}");
+  await expect(field("Message")).toHaveText("Hi {{ customer_first_name }}, it ships today. {{ agent }}");
   await field("Name").fill("ships");
   await ui.submit("Save");
 
   await ui.page.goto(`${workspace.url}${ben.path}`);
   await ui.editor().pressSequentially("/ships");
   await ui.option("ships").click();
-  await expect(ui.editor()).toHaveText("Hi Ben Ito, it ships today. Mia Berg");
+  await expect(ui.editor()).toHaveText("Hi Ben, it ships today. Mia Berg");
 });
 
 test("a shared response keeps its file after an erasure, and attaches it to an email", async ({

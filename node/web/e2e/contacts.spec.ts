@@ -75,7 +75,11 @@ test("B16: a name saved in the side panel renames the customer and is found", as
   await expect(page).toHaveURL(new RegExp(`/${chat.number}$`));
 });
 
-test("an address that the customer mistyped is corrected in the contact and the chat", async ({ workspace, mia, open }) => {
+test("an address that the customer mistyped is corrected in the contact and the chat", async ({
+  workspace,
+  mia,
+  open,
+}) => {
   const chat = await workspace.chat("Mara", "Hello?", { attributes: { email: "mara@exmaple.org" } });
   await mia.accept(chat.id);
   const page = await open(mia, chat.path);

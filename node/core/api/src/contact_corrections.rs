@@ -47,7 +47,11 @@ fn changed<'a>(updates: &'a [ContactUpdate], name: &str, is_added: bool) -> BTre
 }
 
 /// Returns the changes to a chat's attributes. `contact` already has the `updates`.
-fn corrections(view: &ConversationView, contact: &Profile, updates: &[ContactUpdate]) -> BTreeMap<String, Option<Value>> {
+fn corrections(
+    view: &ConversationView,
+    contact: &Profile,
+    updates: &[ContactUpdate],
+) -> BTreeMap<String, Option<Value>> {
     let verification = verification_of(&view.attributes, &view.features.automated_attributes);
     // The visitor can read the attribute, and the addresses of a merged contact may be another person's.
     let is_lone_visitor = view.customer.is_visitor() && contact.others.is_empty();

@@ -687,7 +687,9 @@ pub async fn history(
         limit,
     };
     let queues = scope::history_queues(&identity);
-    let is_visible = |view: &ConversationView| (queues.covers(view.queue) || identity.may_see(view)) && !query::is_unanswered_transcript(view);
+    let is_visible = |view: &ConversationView| {
+        (queues.covers(view.queue) || identity.may_see(view)) && !query::is_unanswered_transcript(view)
+    };
     let (views, next) = scope::visible_page(
         &*state.backend,
         identity.tenant,

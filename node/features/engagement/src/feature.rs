@@ -51,7 +51,11 @@ impl Feature for EngagementFeature {
                 ConversationSplit::KIND,
                 About::Conversation(Export::Included),
             ),
-            StoredKind::new(Store::History, TranscriptEmailed::KIND, About::Conversation(Export::Included)),
+            StoredKind::new(
+                Store::History,
+                TranscriptEmailed::KIND,
+                About::Conversation(Export::Included),
+            ),
             StoredKind::internal_records("transcripts.requests", requests),
             StoredKind::records(PERSONAL_RESPONSES.name(), About::Staff).kept_for(Retention::UNTIL_DELETED),
             StoredKind::records(attachments::FILES.name(), About::Staff)

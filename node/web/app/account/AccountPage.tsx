@@ -61,11 +61,11 @@ export function AccountPage() {
             action={<Button onPress={() => setSigning(true)}>{t("agent.signature.edit")}</Button>}
           />
         )}
-      {isSigning && (
-        <Isolated onError={() => setSigning(false)}>
-          <SignatureDialog onClose={() => setSigning(false)} />
-        </Isolated>
-      )}
+        {isSigning && (
+          <Isolated onError={() => setSigning(false)}>
+            <SignatureDialog onClose={() => setSigning(false)} />
+          </Isolated>
+        )}
         <Isolated>{meetsCustomers && <PersonalResponsesCard />}</Isolated>
         <Card
           title={t("agent.notice.title")}

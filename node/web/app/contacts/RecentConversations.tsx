@@ -29,7 +29,10 @@ export function RecentConversations({ of, title, empty }: RecentConversationsPro
           <Link key={conversation} href={`/conversations/${referenceOf(other)}`}>
             <ChannelIcon channel={channel} size={14} />
             <span className="truncate">
-              {attributes?.["staff.summary"] ?? describeTopic(other) ?? describePreview(preview) ?? channelLabel(channel)}
+              {attributes?.["staff.summary"] ??
+                describeTopic(other) ??
+                describePreview(preview) ??
+                channelLabel(channel)}
             </span>
             {status && status !== "resolved" && <StatusBadge status={status} />}
             <RelativeTime compact at={started_at_ms} />

@@ -112,8 +112,7 @@ function Item({ conversation, showsName }: { conversation: Conversation; showsNa
       <Link href={`/conversations/${conversation.conversation}`} className={styles.item}>
         <span className={styles.title}>
           <span className="truncate">
-            {topic || latest ||
-              t("directory.timeline.untitled", { channel: channelLabel(channel) })}
+            {topic || latest || t("directory.timeline.untitled", { channel: channelLabel(channel) })}
           </span>
           {status && <StatusBadge status={status} />}
         </span>

@@ -26,7 +26,9 @@ export function allAddresses({ addresses, provided }: Contact): Schemas["Contact
 /** Returns the addresses that staff can correct or remove. One from a token changes only with the token. */
 export function editableAddresses({ addresses, provided }: Contact): Schemas["ContactAddress"][] {
   const typed = Object.entries({ email: provided.email, sms: provided.phone }).flatMap(([channel, detail]) =>
-    detail && !detail.verification.verified ? { channel, address: detail.value, verification: detail.verification } : [],
+    detail && !detail.verification.verified
+      ? { channel, address: detail.value, verification: detail.verification }
+      : [],
   );
   return [...addresses, ...typed];
 }

@@ -24,5 +24,10 @@ export function describePreview(preview?: { from: string; text: string } | null)
 }
 
 /** Returns what a conversation in a contact's history is about: its subject, or else the customer's first message. */
-export const describeTopic = ({ subject, first_question: text }: { subject?: string | null; first_question?: string | null }) =>
-  subject || (text ? describePreview({ from: "customer", text }) : undefined);
+export const describeTopic = ({
+  subject,
+  first_question: text,
+}: {
+  subject?: string | null;
+  first_question?: string | null;
+}) => subject || (text ? describePreview({ from: "customer", text }) : undefined);

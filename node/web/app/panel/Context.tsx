@@ -4,7 +4,7 @@ import { Sparkles } from "lucide-react";
 import { VerificationMark } from "@/contacts/VerificationMark";
 import { customerName } from "@/data";
 import { isMessageKey, locale, t } from "@/i18n";
-import { Badge, WrappingIdentifier, Properties, Property, Section } from "@/ui";
+import { Badge, Properties, Property, Section, WrappingIdentifier } from "@/ui";
 import { attributeLabel, claimsIdentity, isWebUrl, type VisibleAttribute, visibleAttributes } from "./attributes";
 import styles from "./Panel.module.css";
 

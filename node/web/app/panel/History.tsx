@@ -19,7 +19,9 @@ function Item({ conversation }: { conversation: Conversation }) {
     <Link to="/conversations/$number" params={{ number: referenceOf(conversation) }} className={styles.past}>
       <ChannelIcon channel={channel} size={14} />
       <span className={styles.lines}>
-        <span className="truncate">{describeTopic(conversation) || describePreview(preview) || channelLabel(channel)}</span>
+        <span className="truncate">
+          {describeTopic(conversation) || describePreview(preview) || channelLabel(channel)}
+        </span>
         <small className="truncate">
           {[formatDate(started_at_ms), ...outcome, ...tags.map((tag) => displayName("tag", tag))].join(" · ")}
         </small>

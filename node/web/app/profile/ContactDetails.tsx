@@ -8,7 +8,7 @@ import { VerificationMark } from "@/contacts/VerificationMark";
 import { useDirectory } from "@/data";
 import { t } from "@/i18n";
 import { CallButton } from "@/outbound/lazy";
-import { ChannelIcon, CopyButton, channelLabel, WrappingIdentifier, Properties, Property } from "@/ui";
+import { ChannelIcon, CopyButton, channelLabel, Properties, Property, WrappingIdentifier } from "@/ui";
 
 /** A contact's addresses, company, fields and notes. Empty values are left out. */
 export function ContactDetails({ contact }: { contact: Contact }) {

@@ -34,6 +34,7 @@ export function Identifier({ children: text, wraps }: IdentifierProps) {
 /** An `Identifier` for a narrow column. An email address wraps before its `@` or a dot, and not within a word. */
 export function WrappingIdentifier({ children: text }: { children: string }) {
   if (!/^\S+@\S+$/.test(text)) return <Identifier>{text}</Identifier>;
-  const parts = text.split(/(?=[@.])/).flatMap((part, index) => (index ? [createElement("wbr"), part] : [part]));
-  return createElement("span", null, ...parts);
+  const opportunity = <wbr />;
+  const parts = text.split(/(?=[@.])/).flatMap((part) => [opportunity, part]);
+  return createElement("span", null, ...parts.slice(1));
 }

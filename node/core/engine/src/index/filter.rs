@@ -13,7 +13,8 @@ use search::{Filter, TimeField};
 
 use super::documents::{EMAIL_DOMAIN, IS_COMPANY};
 use super::properties::{
-    DISPOSITION, MENTIONED, NUMBER, QUARANTINE, SLA_AT_RISK, SPAM, STATUS, TEAM, UNANSWERED_TRANSCRIPT, UNREAD, VISIBLE_TO_QUEUE, is,
+    DISPOSITION, MENTIONED, NUMBER, QUARANTINE, SLA_AT_RISK, SPAM, STATUS, TEAM, UNANSWERED_TRANSCRIPT, UNREAD,
+    VISIBLE_TO_QUEUE, is,
 };
 use crate::query::{self, AssigneeFilter, ContactSelection, Replica, SearchContacts, SearchCriteria, SearchScope};
 

@@ -527,7 +527,9 @@ impl CustomerRows<'_> {
         };
         let is_removed =
             |detail: &ProvidedDetail| !detail.source.is_verified() && removed.contains(&detail.value.to_lowercase());
-        profile.provided.retain(|_, detail| !is_address(&detail.value) && !is_removed(detail));
+        profile
+            .provided
+            .retain(|_, detail| !is_address(&detail.value) && !is_removed(detail));
         profile.company = self.membership(&profile)?;
         // A conversation's ID starts with its time.
         profile.last_conversation_at_ms = latest.map(|id| (id.0 >> 80) as Millis);

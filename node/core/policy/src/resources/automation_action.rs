@@ -229,7 +229,15 @@ fn template_error(source: &str) -> Option<String> {
         Err(error) => return Some(error.to_string()),
     };
     let is_known = |name: &str| {
-        ["customer", "customer_first_name", "agent", "agent_first_name", "number", "subject"].contains(&name)
+        [
+            "customer",
+            "customer_first_name",
+            "agent",
+            "agent_first_name",
+            "number",
+            "subject",
+        ]
+        .contains(&name)
             || ["field_", "contact_", "event_"]
                 .iter()
                 .any(|prefix| name.starts_with(prefix))

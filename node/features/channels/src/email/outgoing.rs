@@ -26,8 +26,8 @@ use super::brand;
 use super::draft::Drafter;
 use super::history::{History, agent, attachment, author, body};
 use super::render::{self, Rendered};
-use super::unread::{EarlierReplies, settles_earlier};
 use super::signatures;
+use super::unread::{EarlierReplies, settles_earlier};
 use crate::channel::SendResult;
 use crate::message::{OutboundEmail, OutboundMessage};
 
@@ -368,13 +368,7 @@ impl Outgoing<'_> {
 
     /// Returns the separate copy for an external participant. It belongs to a side conversation that began when they
     /// were added, so that their answer stays with staff.
-    fn participant_copy(
-        &self,
-        history: &History,
-        entry: &Entry,
-        participant: &str,
-        signer: &Signer,
-    ) -> Option<Email> {
+    fn participant_copy(&self, history: &History, entry: &Entry, participant: &str, signer: &Signer) -> Option<Email> {
         let original = history.email(entry.seq);
         let is_listed = |email: &Email| {
             AddressSet::of(email.to.iter().chain(&email.cc).chain(&email.bcc)).contains(&self.message.to.address)

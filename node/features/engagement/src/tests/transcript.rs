@@ -112,7 +112,9 @@ async fn an_emailed_transcript_is_an_entry_of_its_chat_and_not_in_lists() {
     let (path, sue) = (format!("/v1/conversations/{id}"), testing::supervisor());
     for text in ["Where is my parcel?", "One more thing"] {
         let message = json!({"body": {"text": text}});
-        rig.post(&format!("{path}/messages"), &customer("ann"), message).await.ok();
+        rig.post(&format!("{path}/messages"), &customer("ann"), message)
+            .await
+            .ok();
     }
     let to = json!({"address": "copy@example.org"});
     let sent = rig.post(&format!("{path}/transcript"), &sue, to).await.ok();

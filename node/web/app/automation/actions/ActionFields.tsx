@@ -53,7 +53,10 @@ function TemplateField({ label, ...binding }: { label: string } & ReturnType<Sco
       id: `${name} | default("${t("automation.variable.anonymous")}")`,
       label: t(`automation.variable.${name}`),
     })),
-    ...(["agent", "agent_first_name", "number", "subject"] as const).map((id) => ({ id, label: t(`automation.variable.${id}`) })),
+    ...(["agent", "agent_first_name", "number", "subject"] as const).map((id) => ({
+      id,
+      label: t(`automation.variable.${id}`),
+    })),
     ...variablesOf("field", t("settings.page.conversation-fields"), useResources("conversation_field").data),
     ...variablesOf("contact", t("settings.page.contact-fields"), useResources("customer_field").data),
   ];

@@ -12,7 +12,9 @@ test("names become placeholders only where they stand alone", () => {
   expect(toPlaceholders("Hi Ann, Annual plans are at shop.example/Ann. Mia Berg", names)).toBe(
     "Hi {{ customer_first_name }}, Annual plans are at shop.example/Ann. {{ agent }}",
   );
-  expect(toPlaceholders("山田様、こんにちは", { customer: "山田 花子" })).toBe("{{ customer_first_name }}様、こんにちは");
+  expect(toPlaceholders("山田様、こんにちは", { customer: "山田 花子" })).toBe(
+    "{{ customer_first_name }}様、こんにちは",
+  );
 });
 
 test("a first name is the first word, and is left out like a full name", () => {

@@ -20,8 +20,9 @@ export function fillPlaceholders(template: string, names: Names): string {
         .replace(new RegExp(`\\b(Dear) ${CUSTOMER}`, "gi"), "$1 customer")
         .replace(new RegExp(`^${CUSTOMER}[,、]? *(.?)`, "gm"), (_, first: string) => first.toUpperCase())
         .replace(new RegExp(`[,、]? ?${CUSTOMER}`, "g"), "");
-  return text.replace(/\{\{ *(customer|agent)(_first_name)? *\}\}/g, (_, who: "customer" | "agent", isFirst?: string) =>
-    isFirst ? firstName(names[who] ?? "") : (names[who] ?? ""),
+  return text.replace(
+    /\{\{ *(customer|agent)(_first_name)? *\}\}/g,
+    (_, who: "customer" | "agent", isFirst?: string) => (isFirst ? firstName(names[who] ?? "") : (names[who] ?? "")),
   );
 }
 

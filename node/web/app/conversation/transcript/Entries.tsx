@@ -92,7 +92,10 @@ const Entry = memo(function Entry({
         describeEvent(content, names)
       )}{" "}
       {content.kind === "split" && <SplitLink split={content} />}
-      {content.kind === "transcript_emailed" && <a href={`/conversations/${content.other}`}>{t("conversation.event.viewEmail")}</a>} · <Time at={at_ms} />
+      {content.kind === "transcript_emailed" && (
+        <a href={`/conversations/${content.other}`}>{t("conversation.event.viewEmail")}</a>
+      )}{" "}
+      · <Time at={at_ms} />
     </p>
   );
 });

@@ -53,7 +53,11 @@ export function MessageDialog({ kind, conversations, selection }: BulkDialogProp
         autoFocus
         rows={6}
         label={t(`composer.mode.${kind}`)}
-        description={t("inbox.bulk.placeholders", { customer: "{{ customer }}", first: "{{ customer_first_name }}", agent: "{{ agent }}" })}
+        description={t("inbox.bulk.placeholders", {
+          customer: "{{ customer }}",
+          first: "{{ customer_first_name }}",
+          agent: "{{ agent }}",
+        })}
         value={text}
         onChange={(value) => useBulkTexts.setState({ [kind]: value })}
         validate={(value) => (new Blob([value]).size > TEXT_MAX_BYTES ? t("composer.tooLong") : null)}

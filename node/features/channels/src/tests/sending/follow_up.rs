@@ -182,9 +182,14 @@ async fn replies_follow_the_correction_of_a_typed_address() {
         "remove_addresses": [{"channel": "email", "address": "Hana@exmaple.org"}, {"channel": "sms", "address": "090 1234"}],
     });
     let contact = chat.rig.call("PATCH", "/v1/contacts/ann", &aiko, correction).await.ok();
-    assert_eq!(contact["provided"], json!({}));
+    assert_eq!(contact["provided"]["email"], Value::Null);
+    assert_eq!(contact["provided"]["phone"], Value::Null);
     assert_eq!(chat.rig.get(&chat.path("follow-up"), &aiko).await.ok()["address"], HANA);
-    let view = chat.rig.get(&format!("/v1/conversations/{}", chat.id), &aiko).await.ok();
+    let view = chat
+        .rig
+        .get(&format!("/v1/conversations/{}", chat.id), &aiko)
+        .await
+        .ok();
     assert_eq!(view["attribute_verification"]["email"]["verified"], false);
     assert_eq!(view["attributes"]["phone"], Value::Null);
 }

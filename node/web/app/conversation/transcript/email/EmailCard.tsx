@@ -183,9 +183,7 @@ export function EmailCard({ row: received, tone, name, time, receipt, translates
           />
         ) : (
           <button type="button" className={styles.excerpt} aria-expanded={false} onClick={() => setOpen(true)}>
-            <span className="truncate">
-              {excerptOf(text, stored?.media_type) || email.subject}
-            </span>
+            <span className="truncate">{excerptOf(text, stored?.media_type) || email.subject}</span>
             <span>{t("email.expand")}</span>
           </button>
         )}

@@ -1,19 +1,74 @@
-//! The route that tags conversations. The tenant's `tag` resources define which tags staff may add.
+//! The routes that create tags and tag conversations. The tenant's `tag` resources define which tags staff may add.
 
 use axum::extract::State;
 use engine::http::action::ActionRequest;
+use engine::http::caller::Staff;
+use engine::http::input::JsonBody;
 use engine::service::receipt::ReceiptBody;
+use engine::service::request_key::RequestKey;
 use engine::service::tags::validate_tags;
 use engine::{AppState, Reply, routes};
-use protocol::access::Action;
+use protocol::access::{Action, Permission};
 use routing::command::Command;
+use routing::settings::resources::{ResourceChange, ResourceContent, ResourceId, TAG_KIND};
 use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 
-/// Returns the routes that change the tags of a conversation.
+/// Returns the routes that create a tag and change the tags of a conversation.
 pub fn routes() -> OpenApiRouter<AppState> {
-    OpenApiRouter::new().routes(routes!(change))
+    OpenApiRouter::new().routes(routes!(change)).routes(routes!(create))
+}
+
+/// A tag to create.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewTag {
+    /// The tag's name, of at most 64 bytes and without commas.
+    #[schema(min_length = 1, max_length = 64, example = "recall")]
+    pub name: String,
+}
+
+/// Creates a tag.
+///
+/// The role `shared_inbox_agent` may do this without `content:write`, but may not change or delete a tag.
+///
+/// # Errors
+/// Returns `forbidden` if the caller has neither that role nor `content:write`, and `stale_version` if the tag exists.
+#[utoipa::path(
+    post, path = "/v1/tags", tag = "messages", request_body = NewTag,
+    responses((status = 200, body = ReceiptBody)),
+    extensions(
+        ("x-permission" = json!("conversations:handle | content:write")),
+        ("x-audit" = json!("always: change_resources"))
+    )
+)]
+pub async fn create(
+    State(state): State<AppState>,
+    Staff(identity): Staff,
+    key: RequestKey,
+    JsonBody(NewTag { name }): JsonBody<NewTag>,
+) -> Reply<ReceiptBody> {
+    if !identity.shares_inbox() {
+        identity.require(Permission::ContentWrite)?;
+    }
+    let change = ResourceChange {
+        resource: ResourceId {
+            kind: TAG_KIND.to_owned(),
+            name,
+        },
+        expected: Some(0),
+        content: Some(ResourceContent {
+            body: "{}".into(),
+            needs: Vec::new(),
+        }),
+    };
+    let command = Command::ChangeResources {
+        changes: vec![change],
+        by: identity.principal(),
+        note: String::new(),
+    };
+    state.submit(&identity, key, command).await
 }
 
 /// The tags to add to and remove from a conversation.

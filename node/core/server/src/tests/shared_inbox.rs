@@ -92,6 +92,22 @@ async fn an_agent_covers_for_a_colleague() {
 }
 
 #[tokio::test]
+async fn only_the_shared_role_creates_tags_and_it_cannot_change_them() {
+    let (rig, bert) = (super::rig().await, agent("bert"));
+    let (id, tag) = (colleagues_email(&rig).await, json!({"name": "chipped"}));
+    set_bert(&rig, "agent", QUEUE);
+    assert_eq!(rig.post("/v1/tags", &bert, tag.clone()).await.problem().0, 403);
+    set_bert(&rig, SHARED_INBOX_AGENT, QUEUE);
+    rig.post("/v1/tags", &bert, tag.clone()).await.ok();
+    let add = json!({"add_tags": ["chipped"]});
+    rig.call("PATCH", &path(&id), &bert, add).await.ok();
+    assert_eq!(rig.post("/v1/tags", &bert, tag).await.problem().1, "stale_version");
+    let resource = format!("/v1/admin/tenants/{OWN_TENANT}/resources/tag/chipped");
+    let archived = rig.call("PUT", &resource, &bert, json!({"archived": true})).await;
+    assert_eq!(archived.problem().0, 403);
+}
+
+#[tokio::test]
 async fn a_shared_inbox_does_not_bypass_routing() {
     let rig = super::rig().await;
     set_bert(&rig, SHARED_INBOX_AGENT, QUEUE);

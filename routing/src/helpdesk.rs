@@ -16,6 +16,9 @@ use crate::ids::{AgentId, Millis, QueueId};
 use crate::limits::ATTRIBUTE_KEY_MAX_BYTES;
 use crate::payload::{Principal, Value};
 
+/// The log version from which a conversation keeps the time of its latest note, and of a message by anyone.
+pub const ACTIVITY_SINCE: u16 = 2;
+
 /// The name prefix of the attributes that store a conversation's custom fields.
 pub const FIELD_ATTRIBUTES: &str = "staff.field.";
 

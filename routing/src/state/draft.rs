@@ -426,6 +426,9 @@ impl<'a> Draft<'a> {
         if version >= crate::command::CORRECTIONS_SINCE {
             row.skip_notice(&entry.kind, before);
         }
+        if version >= crate::helpdesk::ACTIVITY_SINCE {
+            row.record_writing(&entry.kind, at_ms);
+        }
         let seq = entry.seq;
         self.emit(Event::Entry(entry));
         Ok(seq)

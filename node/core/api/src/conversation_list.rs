@@ -18,8 +18,10 @@ use protocol::access::{Identity, Permission};
 use protocol::conversation::{Conversation, ConversationPage};
 use protocol::limits::{PAGE_MAX, SEARCH_TEXT_MAX_CHARS};
 use routing::conditions::{Conditions, Field, Usage};
-use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId};
+use routing::helpdesk::ACTIVITY_SINCE;
+use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId, TenantId};
 use routing::limits::PRIORITY_MAX;
+use runtime::error::EngineError;
 use runtime::problem::Problem;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -47,6 +49,9 @@ pub enum ConversationSort {
     SlaDue,
     /// How well the conversation matches `text`.
     Relevance,
+    /// When the latest message or note was written, or when the conversation was resolved. Other changes, such as tags,
+    /// do not count. With `text`, and until an upgrade from 1.0 is finalized, it is the same as `updated`.
+    Activity,
 }
 
 /// The direction of a sort.
@@ -348,12 +353,21 @@ impl ConversationListParams {
                 Some(ConversationSort::Priority) => SortKey::Priority,
                 Some(ConversationSort::SlaDue) => SortKey::SlaDue,
                 Some(ConversationSort::Relevance) => SortKey::Relevance,
+                Some(ConversationSort::Activity) => SortKey::Activity,
             },
             direction: match self.order {
                 Some(SortOrder::Asc) => Direction::Ascending,
                 None | Some(SortOrder::Desc) => Direction::Descending,
             },
         }
+    }
+}
+
+/// Returns whether `sort=activity` is available. A node of release 1.0 does not know it.
+pub(crate) async fn sorts_by_activity(state: &AppState, tenant: TenantId) -> Result<bool, EngineError> {
+    match state.backend.require_version(tenant, ACTIVITY_SINCE).await {
+        Err(EngineError::NotSwitchedOn { .. }) => Ok(false),
+        enabled => enabled.map(|()| true),
     }
 }
 
@@ -388,11 +402,15 @@ pub(crate) async fn find(
         true => open_scope(identity),
         false => search_scope(&*state.backend, identity).await?,
     };
+    let mut sort = params.sort();
+    if sort.key == SortKey::Activity && !sorts_by_activity(state, identity.tenant).await? {
+        sort.key = SortKey::Updated;
+    }
     let search = query::Search {
         text,
         criteria,
         scope,
-        sort: params.sort(),
+        sort,
         cursor: params.cursor.clone(),
         limit,
         excerpts,

@@ -26,6 +26,7 @@ use utoipa_axum::router::OpenApiRouter;
 use self::model::parse_filter;
 pub use self::model::{View, ViewKind};
 pub(crate) use self::topic::TOPIC;
+use crate::conversation_list::sorts_by_activity;
 use crate::directory::{queues, resource_names};
 
 /// The most views that one request counts. Queues come last, because a tenant can have thousands.
@@ -154,6 +155,13 @@ async fn views_of(state: &AppState, identity: &Identity) -> Result<Vec<View>, Pr
             .iter()
             .map(|one| per(ViewKind::Queue, "queue", &one.queue.to_string(), &one.name)),
     );
+    let order = match sorts_by_activity(state, tenant).await? {
+        true => "activity",
+        false => "updated",
+    };
+    for view in views.iter_mut().filter(|view| !matches!(view.kind, ViewKind::Saved)) {
+        view.filter.entry("sort".to_owned()).or_insert_with(|| order.to_owned());
+    }
     Ok(views)
 }
 

@@ -239,7 +239,8 @@ impl Plan {
 
         let (column, boosts) = match query.sort.key {
             SortKey::Started => (Some(Column::Started), Vec::new()),
-            SortKey::Updated => (Some(Column::Updated), Vec::new()),
+            SortKey::Activity if query.text.is_empty() => (Some(Column::Closed), Vec::new()),
+            SortKey::Updated | SortKey::Activity => (Some(Column::Updated), Vec::new()),
             SortKey::Closed => (Some(Column::Closed), Vec::new()),
             SortKey::Priority => (Some(Column::Priority), Vec::new()),
             SortKey::SlaDue => (Some(Column::SlaDue), Vec::new()),

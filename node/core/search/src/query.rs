@@ -164,6 +164,9 @@ pub enum SortKey {
     /// How well the text matches. Words in the title, words in the typed order and exact word forms rank higher. The
     /// rank does not depend on other documents, so cursors stay valid while the index changes.
     Relevance,
+    /// When the latest message or note was written, or when the conversation was closed. Documents have only the second,
+    /// so the caller supplies open conversations in [`Query::merged`]. With text, it is the same as `Updated`.
+    Activity,
 }
 
 /// The direction of a sort.

@@ -340,6 +340,11 @@ fn open_row(
         let message = transcript.entries.iter().rfind(asks);
         row.tracking.activity.customer_message_ms = message.map_or(0, |entry| entry.at_ms);
     }
+    if d.version >= crate::helpdesk::ACTIVITY_SINCE {
+        for entry in &transcript.entries {
+            row.record_writing(&entry.kind, entry.at_ms);
+        }
+    }
     row.tracking.activity.status_change_ms = d.at_ms;
     row.extras_mut().promised = true;
     match row.is_live() {

@@ -275,6 +275,12 @@ impl Tenant {
         self.stored.conversations.get(&id).map(|row| row.view())
     }
 
+    /// Returns the time of a conversation's latest message or note, or of its start if it has none. Returns `None` if the
+    /// conversation is unknown or evicted.
+    pub fn active_at_ms(&self, id: ConversationId) -> Option<Millis> {
+        Some(self.stored.conversations.get(&id)?.active_at_ms())
+    }
+
     /// Returns the stored form of a conversation, or `None` unless it is closed and in memory.
     pub fn closed(&self, id: ConversationId) -> Option<ClosedConversation> {
         let row = self.stored.conversations.get(&id)?;

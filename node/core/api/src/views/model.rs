@@ -52,14 +52,14 @@ pub enum ViewKind {
 }
 
 impl View {
-    /// Returns a view that nobody can change. It shows the latest activity first, unless `filter` sets `sort`.
+    /// Returns a view that nobody can change.
     pub(super) fn fixed(kind: ViewKind, id: String, name: &str, filter: &[(&str, &str)]) -> Self {
-        let filter = [("sort", "updated")].iter().chain(filter);
         Self {
             id,
             kind,
             name: name.to_owned(),
             filter: filter
+                .iter()
                 .map(|&(name, value)| (name.to_owned(), value.to_owned()))
                 .collect(),
             shared: true,

@@ -29,7 +29,7 @@ use search::{Direction, Filter, Query, SortKey};
 use self::activity::ActivityLog;
 pub(super) use self::selections::Member;
 use self::selections::Selections;
-use super::memory::{self, CHUNK};
+use super::memory::{self, CHUNK, Listed};
 use super::properties;
 use super::source::ReplicaSource;
 use crate::query::{
@@ -216,7 +216,7 @@ fn conversations_of(
 pub(super) struct Table {
     /// The changes that the table reflects, or `None` if it must be built.
     cursor: Option<ChangeCursor>,
-    views: HashMap<ConversationId, Box<ConversationView>>,
+    views: HashMap<ConversationId, Box<Listed>>,
     by_agent: BTreeSet<(AgentId, ConversationId)>,
     by_audience: BTreeMap<Audience, BTreeSet<ConversationId>>,
     selections: Selections,
@@ -282,7 +282,10 @@ impl Table {
         *self = Self::default();
         let mut after = None;
         loop {
-            let views: Vec<_> = replica.with_tenant(|tenant| tenant.conversations(after).take(CHUNK).collect())?;
+            let views: Vec<_> = replica.with_tenant(|tenant| {
+                let chunk = tenant.conversations(after).take(CHUNK);
+                chunk.map(|view| Listed::new(tenant, view)).collect()
+            })?;
             let Some(last) = views.last() else { return Ok(()) };
             after = Some(last.conversation);
             for view in views {
@@ -308,8 +311,10 @@ impl Table {
             }
         }
         for ids in changed.chunks(CHUNK) {
-            let views: Vec<_> =
-                replica.with_tenant(|tenant| ids.iter().map(|id| tenant.conversation(*id)).collect())?;
+            let views: Vec<_> = replica.with_tenant(|tenant| {
+                let listed = |id: &ConversationId| Some(Listed::new(tenant, tenant.conversation(*id)?));
+                ids.iter().map(listed).collect()
+            })?;
             for (id, view) in ids.iter().zip(views) {
                 if let Some(view) = view.as_ref().filter(|view| self.provides_details(view)) {
                     self.note_contact(replica.contact_key(&view.customer), false);
@@ -337,7 +342,7 @@ impl Table {
         *self.contacts.entry(number).or_default() |= is_edited;
     }
 
-    fn replace(&mut self, id: ConversationId, after: Option<ConversationView>) {
+    fn replace(&mut self, id: ConversationId, after: Option<Listed>) {
         let before = self.views.remove(&id);
         match (before.as_deref(), &after) {
             (Some(before), Some(after)) if memory::differs_only_by_messages(before, after) => {
@@ -348,7 +353,7 @@ impl Table {
                 before.into_iter().for_each(|view| self.unlink(view));
                 after.iter().for_each(|view| self.link(view));
                 self.selections.replace(before, after.as_ref());
-                self.activity.membership(before, after.as_ref());
+                self.activity.membership(before.map(|view| &**view), after.as_deref());
             }
         }
         self.views.extend(after.map(|view| (id, Box::new(view))));
@@ -457,7 +462,7 @@ impl Table {
     /// Returns the number of matches.
     pub(super) fn count(&mut self, replica: &Replica<'_>, wanted: Wanted<'_>) -> Result<u64, EngineError> {
         // The built-in views have this order, so their lists use the same selections.
-        Ok(self.find(replica, wanted, SortKey::Updated)?.len())
+        Ok(self.find(replica, wanted, SortKey::Activity)?.len())
     }
 
     /// Returns matches in any order, among them those of the query's page and the next one, and the number of all

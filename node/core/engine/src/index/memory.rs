@@ -1,9 +1,10 @@
 //! Applies the index's filters and orders to a conversation that is in memory.
 
 use std::collections::BTreeSet;
+use std::ops::Deref;
 
 use routing::event::ConversationView;
-use routing::ids::ConversationId;
+use routing::ids::{ConversationId, Millis};
 use routing::state::Tenant;
 use search::{Filter, SortKey, TimeField};
 
@@ -13,6 +14,27 @@ use crate::query::{involved_agents, is_unread};
 
 /// The number of conversations that are copied at a time while the state is locked.
 pub(super) const CHUNK: usize = 128;
+
+/// A conversation in memory, with the sort value that its view lacks. The view's encoding is frozen.
+pub(super) struct Listed {
+    view: ConversationView,
+    active_at_ms: Millis,
+}
+
+impl Listed {
+    pub(super) fn new(tenant: &Tenant, view: ConversationView) -> Self {
+        let active_at_ms = tenant.active_at_ms(view.conversation).unwrap_or(view.started_at_ms);
+        Self { view, active_at_ms }
+    }
+}
+
+impl Deref for Listed {
+    type Target = ConversationView;
+
+    fn deref(&self) -> &ConversationView {
+        &self.view
+    }
+}
 
 /// Returns the conversations in memory that any part of the filter names by ID, number or customer.
 pub(super) fn named_conversations(tenant: &Tenant, filter: &Filter) -> BTreeSet<ConversationId> {
@@ -105,7 +127,7 @@ pub(super) fn matches(filter: &Filter, view: &ConversationView) -> bool {
 }
 
 /// Returns the value by which the conversation's document would be sorted in a query without text.
-pub(super) fn sort_value(key: SortKey, view: &ConversationView) -> u64 {
+pub(super) fn sort_value(key: SortKey, view: &Listed) -> u64 {
     match key {
         SortKey::Started => view.started_at_ms,
         SortKey::Updated => view.updated_at_ms,
@@ -117,5 +139,6 @@ pub(super) fn sort_value(key: SortKey, view: &ConversationView) -> u64 {
             .and_then(|sla| sla.due_ms())
             .unwrap_or(search::NO_DEADLINE_MS),
         SortKey::Relevance => 0,
+        SortKey::Activity => closed_at_ms(view).unwrap_or(view.active_at_ms),
     }
 }

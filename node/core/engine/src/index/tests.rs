@@ -465,6 +465,7 @@ async fn pages_of_lists_agree_with_a_scan() {
         (SortKey::Started, Direction::Descending, false),
         (SortKey::Started, Direction::Ascending, true),
         (SortKey::Updated, Direction::Descending, true),
+        (SortKey::Activity, Direction::Descending, true),
     ];
     let mut listed = 0;
     for criteria in views().into_iter().chain([mentions]).chain(naming_an_agent) {
@@ -474,7 +475,9 @@ async fn pages_of_lists_agree_with_a_scan() {
                     let mut all = vec![filter::conversations(replica, &criteria).unwrap()];
                     all.extend(scope.iter().map(filter::readable));
                     let (filter, views) = (Filter::And(all), |of: &routing::state::Tenant| {
-                        of.conversations(None).collect()
+                        of.conversations(None)
+                            .map(|view| memory::Listed::new(of, view))
+                            .collect()
                     });
                     let views: Vec<_> = replica.with_tenant(views).unwrap();
                     let matching = views.iter().filter(|view| memory::matches(&filter, view));

@@ -223,7 +223,9 @@ fn latest_preview(entries: &[Entry]) -> Option<(MessagePreview, bool)> {
     } else {
         None
     };
-    Some(message.unwrap_or((latest, is_file)))
+    let at_ms = latest.at_ms;
+    let (preview, is_file) = message.unwrap_or((latest, is_file));
+    Some((MessagePreview { at_ms, ..preview }, is_file))
 }
 
 /// Returns the text of the customer's first message among `entries`, as one short line.

@@ -101,6 +101,7 @@ fn query() -> impl Strategy<Value = Query> {
         SortKey::Closed,
         SortKey::Priority,
         SortKey::SlaDue,
+        SortKey::Activity,
     ]);
     (typed, filter(), keys, any::<bool>(), 1..8_usize).prop_map(|(typed, filter, key, is_ascending, limit)| {
         let direction = if is_ascending {
@@ -173,7 +174,8 @@ fn scan(documents: &BTreeMap<ConversationId, ConversationDocument>, query: &Quer
     // The sort is stable, and the documents are in the order of their IDs.
     matches.sort_by_key(|document| match query.sort.key {
         SortKey::Started => time(document, TimeField::Started),
-        SortKey::Updated => time(document, TimeField::Updated),
+        SortKey::Activity if query.text.is_empty() => time(document, TimeField::Closed),
+        SortKey::Updated | SortKey::Activity => time(document, TimeField::Updated),
         SortKey::Closed => time(document, TimeField::Closed),
         SortKey::Priority => Some(u64::from(document.priority)),
         SortKey::SlaDue => document.sla_due_ms.or(Some(u64::MAX)),

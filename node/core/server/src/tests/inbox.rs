@@ -62,6 +62,22 @@ async fn bulk(rig: &TestNode, token: &str, body: &Value) -> Vec<Value> {
 }
 
 #[tokio::test]
+async fn latest_activity_follows_messages_and_notes_only() {
+    let (rig, sue) = (staffed_rig().await, supervisor());
+    let ann = start(&rig, "ann").await;
+    start(&rig, "bob").await;
+    let order = async |sort: &str| numbers(&rig, &sue, &format!("sort={sort}&status=open&limit=1")).await;
+    update(&rig, &ann, json!({"priority": 9})).await;
+    assert_eq!(order("updated").await, [1, 2]);
+    assert_eq!(order("activity").await, [2, 1]);
+    let note = json!({"body": {"text": "Called the carrier"}});
+    rig.post(&format!("/v1/conversations/{ann}/notes"), &sue, note)
+        .await
+        .ok();
+    assert_eq!(order("activity").await, [1, 2]);
+}
+
+#[tokio::test]
 async fn filters_match_the_same_in_memory_and_in_the_index() {
     let (rig, sue, aiko) = (staffed_rig().await, supervisor(), agent("aiko"));
     rig.resource("team", "support", json!({"queues": [QUEUE]})).await.ok();

@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::Conversation;
-use crate::command::Author;
+use crate::command::{Author, Principal};
 use crate::event::EntryKind;
 use crate::ids::Millis;
-use crate::platform::automation::ElapsedSince;
+use crate::platform::automation::{ACTOR, ElapsedSince};
 
 /// Times in Unix milliseconds. Zero means never.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,6 +45,24 @@ impl Activity {
 }
 
 impl Conversation {
+    /// Returns the time of the latest message or note, or of the start if there is none.
+    pub(crate) fn active_at_ms(&self) -> Millis {
+        let written_ms = self.extension().written_ms.max(self.started_at_ms);
+        self.tracking.activity.last_message_ms().max(written_ms)
+    }
+
+    /// Makes [`Self::active_at_ms`] follow an entry that was appended. It needs log version 2.
+    pub(crate) fn record_writing(&mut self, entry: &EntryKind, at_ms: Millis) {
+        let is_written = match entry {
+            EntryKind::Note { by, .. } => !matches!(by, Principal::Admin(name) if name == ACTOR),
+            EntryKind::Message { author, .. } | EntryKind::File { author, .. } => *author != Author::System,
+            _ => false,
+        };
+        if is_written && at_ms > self.active_at_ms() {
+            self.extension_mut().written_ms = at_ms;
+        }
+    }
+
     /// Returns the time of the customer's last message under log version 1, or 0 if it is of no consequence.
     /// `upgraded_ms` is [`Tenant::responses_since_ms`](crate::state::Tenant::responses_since_ms).
     pub(crate) fn version_1_message_ms(&self, upgraded_ms: Option<Millis>) -> Millis {

@@ -24,6 +24,8 @@ pub(crate) struct Extension {
     pub inherited_targets: Vec<(SlaMetric, u64)>,
     /// The time of the customer's last message under log version 1, if that was after the start. Otherwise it is 0.
     pub version_1_message_ms: Millis,
+    /// The time of the latest message or note that `Activity` does not record, or 0.
+    pub written_ms: Millis,
 }
 
 impl_shared_default!(Extension);

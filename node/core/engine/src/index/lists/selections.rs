@@ -4,12 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use foldhash::HashMap;
-use routing::event::ConversationView;
 use routing::ids::ConversationId;
 use runtime::metrics;
 use search::{Filter, SortKey};
 
-use crate::index::memory;
+use crate::index::memory::{self, Listed};
 use crate::query::Audience;
 
 /// The most selections of a tenant. Every change of a conversation is matched against each.
@@ -32,13 +31,13 @@ struct Selection {
 }
 
 impl Selection {
-    fn insert(&mut self, key: SortKey, view: &ConversationView) {
+    fn insert(&mut self, key: SortKey, view: &Listed) {
         let members = self.members.entry(Audience::of(view)).or_default();
         members.insert((memory::sort_value(key, view), view.conversation));
     }
 
     /// Returns whether the conversation was a member.
-    fn remove(&mut self, key: SortKey, view: &ConversationView) -> bool {
+    fn remove(&mut self, key: SortKey, view: &Listed) -> bool {
         let members = self.members.get_mut(&Audience::of(view));
         members.is_some_and(|members| members.remove(&(memory::sort_value(key, view), view.conversation)))
     }
@@ -58,7 +57,7 @@ impl Selections {
         &mut self,
         filter: Filter,
         key: SortKey,
-        all: impl ExactSizeIterator<Item = &'a ConversationView>,
+        all: impl ExactSizeIterator<Item = &'a Listed>,
     ) -> &Members {
         let id = (filter, key);
         if !self.0.contains_key(&id) {
@@ -92,7 +91,7 @@ impl Selections {
     }
 
     /// Applies any change of a conversation.
-    pub(super) fn replace(&mut self, before: Option<&ConversationView>, after: Option<&ConversationView>) {
+    pub(super) fn replace(&mut self, before: Option<&Listed>, after: Option<&Listed>) {
         for ((filter, key), selection) in &mut self.0 {
             if let Some(before) = before {
                 selection.remove(*key, before);
@@ -104,7 +103,7 @@ impl Selections {
     }
 
     /// Applies a change for which [`memory::differs_only_by_messages`] holds. Most filters need not be applied again.
-    pub(super) fn reorder(&mut self, before: &ConversationView, after: &ConversationView) {
+    pub(super) fn reorder(&mut self, before: &Listed, after: &Listed) {
         for ((filter, key), selection) in &mut self.0 {
             if !selection.follows_messages && memory::sort_value(*key, before) == memory::sort_value(*key, after) {
                 continue;

@@ -231,3 +231,13 @@ test("a draft survives the end of the session", async ({ workspace, mia, newPage
   await signIn();
   await expect(editor()).toHaveText("It was issued on");
 });
+
+test("Escape closes the canned responses and leaves no slash", async ({ workspace, mia, open }) => {
+  const chat = await workspace.chat("Ann Lee", "Hi");
+  await mia.accept(chat.id);
+  const ui = conversationPane(await open(mia, chat.path));
+  await ui.editor().pressSequentially("/");
+  await expect(ui.page.getByRole("listbox")).toBeVisible();
+  await ui.keys.press("Escape");
+  await expect(ui.editor()).toHaveText("");
+});

@@ -50,8 +50,10 @@ export function DraftEditor({ conversation, mode, isEmail, isBlocked, wantsFocus
     wantsFocus,
     onKeyDown,
     onPasteFiles: (files) => stageFiles(id, mode, files),
-    onEdit: ({ isEmpty }) => {
-      if (mode === "reply" && !isBlocked && conversation.phase === "assigned") setTyping(id, !isEmpty);
+    onEdit: (edited) => {
+      // Looking for a canned response is not yet writing to the customer.
+      const isTyping = /^\s*[^\s/／]/.test(edited.getText());
+      if (mode === "reply" && !isBlocked && conversation.phase === "assigned") setTyping(id, isTyping);
     },
   });
   const suggestions = useSuggestions(editor, id, conversation, mode);

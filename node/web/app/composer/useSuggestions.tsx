@@ -159,6 +159,8 @@ export function useSuggestions(
     if (key === "ArrowDown" || key === "ArrowUp")
       setCursor({ trigger, index: (active + (key === "ArrowDown" ? 1 : items.length - 1)) % items.length });
     else if (key === "Enter" || key === "Tab") choose(items[active]);
+    // A bare `/` only opened the list, and would otherwise stay as a draft.
+    else if (key === "Escape" && isCanned && !trigger.query) editor.commands.deleteRange(trigger);
     else if (key === "Escape") setDismissedAt(trigger?.from);
     else return false;
     return true;

@@ -75,6 +75,7 @@ test("an agent keeps a conversation unread, and the customer's receipt stays", a
     await checkScreen(ui.page, "unread-bulk");
     await markUnread.click();
     await expect(ui.unread).toHaveCount(2);
+    await ui.page.getByRole("button", { name: "Clear selection" }).click();
     await ui.page.getByRole("button", { name: "Filter", exact: true }).click();
     await ui.option("Unread").click();
     await ui.page.getByRole("button", { name: "Save view" }).click();

@@ -144,10 +144,13 @@ test("bulk assign, tag and snooze can each be undone", async ({ workspace, ken, 
     ["Tag", page.getByRole("option", { name: "vip" }), { tags: ["vip"] }],
     ["Snooze", page.getByRole("menuitem", { name: /^Tomorrow/ }), { status: "snoozed" }],
   ] as const) {
-    await selectAll(page);
+    // A tag leaves the row in the list, so it is still selected for the snooze.
+    if (action !== "Snooze") await selectAll(page);
     await bulk(page, action).click();
     await choice.click();
     await expect.poll(state).toEqual({ ...before, ...change });
+    if (action === "Tag") await page.keyboard.press("Escape");
+    else await expect(rows(page)).toHaveCount(0);
     await button(page, "Undo").click();
     await expect.poll(state).toEqual(before);
   }

@@ -36,6 +36,23 @@ test("an agent takes over a colleague's chat and replies", async ({ workspace, m
   await expect.poll(chat.messages).toContain("Mia here.");
 });
 
+test("an agent triages a waiting chat without taking it", async ({ workspace, mia, rio, open }) => {
+  const chat = await workspace.chat("Ann Lee", "Hello?");
+  const restricted = agentInbox(await open(rio, chat.path));
+  await expect(restricted.panel.getByRole("button", { name: /^Priority/ })).toBeDisabled();
+  await expect(restricted.panel).toContainText(/Take this conversation first|may not pick from the queue/);
+
+  const ui = agentInbox(await open(mia, chat.path));
+  await ui.panel.getByRole("button", { name: /^Priority/ }).click();
+  await ui.option("Urgent").click();
+  await expect(ui.page.getByText("Priority set to Urgent")).toBeVisible();
+  await ui.panel.getByRole("button", { name: "Add tag" }).click();
+  await ui.keys.type("chipped cup");
+  await ui.option("Create “chipped cup”").click();
+  await expect.poll(() => mia.conversation(chat.id)).toMatchObject({ priority: 9, tags: ["chipped cup"] });
+  expect((await mia.conversation(chat.id)).assignee).toBeFalsy();
+});
+
 test("a restricted agent sees who can grant access", async ({ workspace, ken, rio, open }) => {
   const email = await workspace.email(MATCHA);
   await ken.update(email.id, { assignee: await ken.id() });

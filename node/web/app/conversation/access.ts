@@ -19,14 +19,22 @@ export function accessTo(conversation: Conversation, { agent: me, permissions, i
   const mayTriage = isMine || (handles && !assignee && !live);
   const covers = Boolean(conversation.queue && inbox?.shared_queues?.includes(conversation.queue));
   const isResolved = status === "resolved";
-  // A colleague's chat must be taken over before it can be changed.
-  const canUpdate = mayTriage || manages || (covers && (!live || isResolved));
+  // A 1.0 node does not send `inbox`.
+  const mayPick = inbox?.can_self_assign !== false;
+  // As on the server, covering excludes a call in progress, and does not bypass routing.
+  const mayCover = covers && (isResolved || (conversation.channel !== "voice" && (mayPick || Boolean(assignee))));
+  const canUpdate = mayTriage || manages || mayCover;
   const isColleagues = handles && Boolean(assignee) && !isMine && !isResolved;
   const canWhisper = role ? role !== "monitor" : isMine && participants.length > 0;
   const isOffered =
     phase === "offered" && (conversation.agent === me || Boolean(conversation.also_offered?.includes(me)));
-  // A 1.0 node does not send `inbox`.
-  const canClaim = handles && !assignee && (!live || isOffered || manages || inbox?.can_self_assign !== false);
+  const canClaim = handles && !assignee && (!live || isOffered || manages || mayPick);
+  function whyLocked() {
+    if (!handles) return "role";
+    if (isResolved) return "ended";
+    if (assignee) return "colleague";
+    return canClaim ? "take" : "routing";
+  }
   return {
     isMine,
     /** The user's role if they participate without being the assignee. */
@@ -38,6 +46,10 @@ export function accessTo(conversation: Conversation, { agent: me, permissions, i
     isWrappingUp: isMine && phase === "wrap_up",
     canClaim,
     canUpdate,
+    /** The reason why `canUpdate` is false. */
+    lock: canUpdate ? undefined : whyLocked(),
+    /** Whether the user may use the commands that belong to the assignee, such as a transfer that rings. */
+    canActAsAssignee: isMine || manages,
     canTakeOver: isColleagues && (manages || (covers && conversation.channel !== "voice")),
     canDescribe: canUpdate || writes || covers,
     canSupervise: manages && handles && !isMine && !isResolved && Boolean(assignee || role),

@@ -1,8 +1,8 @@
 import type { Conversation, ConversationUpdate, Schemas } from "@kaiwa/sdk";
 import { api, command, errorMessage, getConversation, getSession, unwrap, updateConversation } from "@/data";
-import { t } from "@/i18n";
 import { toast } from "@/ui";
 import { ensurePresence } from "./claim";
+import { confirmationOf } from "./describeChange";
 import { waitForSends } from "./drafts/pending";
 import { inverseOfDetails } from "./inverse";
 import { pathOf } from "./queries";
@@ -44,7 +44,7 @@ export async function applyUpdate(shown: Conversation, update: ConversationUpdat
 export async function updateWithUndo(
   shown: Conversation,
   update: ConversationUpdate,
-  message = t("conversation.done.updated", { number: shown.number }),
+  message = confirmationOf(shown.number, update),
 ): Promise<void> {
   const change = await applyUpdate(shown, update);
   if (!change) return;
@@ -63,11 +63,7 @@ export async function updateWithUndo(
 
 /** Resolves an email or messaging conversation, with Undo. */
 export function resolve(conversation: Conversation, disposition?: string): Promise<void> {
-  return updateWithUndo(
-    conversation,
-    { status: "resolved", disposition },
-    t("conversation.done.resolved", { number: conversation.number }),
-  );
+  return updateWithUndo(conversation, { status: "resolved", disposition });
 }
 
 /** Ends the user's wrap-up, after asking for any required values. */

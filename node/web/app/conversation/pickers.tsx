@@ -48,8 +48,11 @@ export function agentItem(member: Schemas["DirectoryName"], presence?: Presence)
   const status = presence && statusOf(presence);
   const dot = status && STATUS_DOTS[status.state];
   const leading = <Avatar name={name} size="sm" kind={bot ? "bot" : "person"} presence={dot} />;
-  return { id: agent, label: name, leading, trailing: absenceLabel(member) ?? (status && statusName(status)) };
+  const trailing = bot ? t("conversation.bot") : (absenceLabel(member) ?? (status && statusName(status)));
+  return { id: agent, label: name, leading, trailing };
 }
+
+export const peopleFirst = (a: { bot: boolean }, b: { bot: boolean }) => Number(a.bot) - Number(b.bot);
 
 /** Chooses an agent ID, or `null` to unassign. The user is listed first. */
 export function AssigneePicker({
@@ -63,7 +66,10 @@ export function AssigneePicker({
   const agents =
     useDirectory()
       .data?.agents.filter(({ disabled }) => !disabled)
-      .map((member) => agentItem(member, presenceOf(member.agent))) ?? [];
+      .map((member) => ({
+        ...agentItem(member, presenceOf(member.agent)),
+        section: member.bot ? t("conversation.bots") : undefined,
+      })) ?? [];
   const items = [
     ...agents.filter(({ id }) => id === me).map((item) => ({ ...item, trailing: t("common.you") })),
     { id: NO_ASSIGNEE, label: t("conversation.unassigned"), leading: <UserRoundX width={24} /> },
@@ -100,13 +106,16 @@ export function TagPicker({
     ...choice,
     description: active.get(choice.id)?.description,
   }));
-  const canCreate = useCan("content:write");
+  const writesContent = useCan("content:write");
+  const sharesInbox = Boolean(useSession().inbox?.shared_queues);
+  const canCreate = writesContent || sharesInbox;
   const next = canCreate ? t("conversation.typeTag") : nextStep("content:write");
   const whyEmpty = error ? errorMessage(error) : t("conversation.noTags", { next });
+  const whyNoMatch = canCreate ? undefined : t("conversation.cannotCreateTag", { next });
   async function create(text: string) {
     if (data.some((tag) => labelOf("tag", tag) === text)) return toast.error(t("errors.unknown_tag"));
-    const { createTag } = await import("@/forms/naming");
-    onToggle(await createTag(text, data), true);
+    const { createPlainTag, createTag } = await import("@/forms/naming");
+    onToggle(await (writesContent ? createTag : createPlainTag)(text, data), true);
   }
   return (
     <Picker
@@ -115,7 +124,7 @@ export function TagPicker({
       label={t("conversation.tags")}
       items={items}
       selected={value}
-      emptyText={items.length ? undefined : whyEmpty}
+      emptyText={items.length ? whyNoMatch : whyEmpty}
       onSelect={(tag) => onToggle(tag, !value.includes(tag))}
       onCreate={canCreate ? (name) => attempt(() => create(name)) : undefined}
     />

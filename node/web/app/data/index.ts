@@ -35,6 +35,7 @@ export { usePresence } from "./presence";
 export { keys, queryClient, refresh, refreshLists } from "./queries";
 export { fallbackSignInUrl, loadSession, signInUrl, signOut } from "./session";
 export {
+  getNames,
   type Module,
   type NamedResource,
   type ResourceKinds,

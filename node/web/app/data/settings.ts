@@ -99,8 +99,12 @@ function indexNames(directory?: Schemas["DirectoryNames"]) {
 let indexed = { directory: undefined as Schemas["DirectoryNames"] | undefined, names: indexNames() };
 
 /** Returns functions that find or name an agent, a queue or a setting in constant time. An unknown ID gets a generic name. */
-export function useNames() {
-  const directory = useDirectory().data;
+export const useNames = () => namesIn(useDirectory().data);
+
+/** Like `useNames`, outside a component. */
+export const getNames = () => namesIn(queryClient.getQueryData(keys.directory));
+
+function namesIn(directory?: Schemas["DirectoryNames"]) {
   if (indexed.directory !== directory) indexed = { directory, names: indexNames(directory) };
   return indexed.names;
 }

@@ -1,7 +1,7 @@
 /** Derives the permanent names of new items, and changes display names. */
-import { ApiError, displayName, getSession, labelOf, type Named, namingKind, useCan } from "@/data";
+import { ApiError, api, displayName, getSession, labelOf, type Named, namingKind, unwrap, useCan } from "@/data";
 import { t } from "@/i18n";
-import { changeResources, fetchResourceList, type ResourceChange, useResourceList } from "./resources";
+import { changeResources, fetchResourceList, type ResourceChange, refreshSettings, useResourceList } from "./resources";
 import { uniqueName } from "./values";
 
 export const DISPLAY_NAME_MAX = 100;
@@ -60,6 +60,15 @@ export async function createTag(text: string, existing: readonly Named[]): Promi
     ...(await naming("tag", name, text)),
   ]);
   return name;
+}
+
+/** Like `createTag`, for an agent in the shared inbox, who cannot set display names. */
+export async function createPlainTag(text: string, existing: readonly Named[]): Promise<string> {
+  if (existing.some(({ name }) => name === text)) throw new ApiError({ code: "already_exists" });
+  if (deriveName("tag", text, []) !== text) throw new ApiError({ code: "tag_name_invalid" });
+  await unwrap(api.POST("/v1/tags", { body: { name: text } }));
+  await refreshSettings();
+  return text;
 }
 
 /** Like `displayName`, for the items of any kind, including those that only administrators can list. */

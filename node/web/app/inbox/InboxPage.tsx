@@ -30,7 +30,7 @@ import { ViewNav, ViewTabs } from "./views/ViewNav";
 
 const ViewDialog = lazyPage(() => import("./views/ViewDialog"), "ViewDialog");
 
-const NEW_VIEW: ViewDraft = { filter: { status: "open,pending", sort: "updated" } };
+const NEW_VIEW: ViewDraft = { filter: { status: "open,pending", sort: "activity" } };
 
 function MissingView() {
   const { data, error, refetch } = useViews();

@@ -5,7 +5,16 @@ import { VerificationMark } from "@/contacts/VerificationMark";
 import { accessTo } from "@/conversation/access";
 import { updateWithUndo } from "@/conversation/operations";
 import { AssigneePicker, TagPicker } from "@/conversation/pickers";
-import { displayName, errorMessage, namedChoices, useDirectory, useNames, useResources, useSession } from "@/data";
+import {
+  displayName,
+  errorMessage,
+  namedChoices,
+  nextStep,
+  useDirectory,
+  useNames,
+  useResources,
+  useSession,
+} from "@/data";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import {
@@ -35,7 +44,7 @@ export function Details({ conversation }: { conversation: Conversation }) {
   const fields = useResources("conversation_field").data ?? [];
   const { queueName, assigneeName } = useNames();
   const handler = assigneeName(conversation);
-  const { canUpdate: canEdit, canDescribe } = accessTo(conversation, useSession());
+  const { canUpdate: canEdit, canDescribe, lock } = accessTo(conversation, useSession());
   const [isTagging, setTagging] = useState(false);
   useCommands(
     [
@@ -43,6 +52,7 @@ export function Details({ conversation }: { conversation: Conversation }) {
         id: "panel.tag",
         label: t("panel.addTag"),
         group: t("conversation.title"),
+        keywords: t("conversation.keywords.tag"),
         icon: TagIcon,
         shortcut: "t",
         run: () => setTagging(true),
@@ -176,6 +186,7 @@ export function Details({ conversation }: { conversation: Conversation }) {
         {rating != null && <Property label={t("panel.rating")}>{t("panel.ratingValue", { rating })}</Property>}
         <Property label={t("panel.started")}>{formatDateTime(conversation.started_at_ms)}</Property>
       </Properties>
+      {lock && <p className={styles.muted}>{t(`conversation.locked.${lock}`, { next: nextStep("members:write") })}</p>}
     </Section>
   );
 }

@@ -17,7 +17,7 @@ import { Banner, Dialog, formatDuration, type PickerItem, PickerList, toast } fr
 import { accessTo } from "../access";
 import { waitForSends } from "../drafts/pending";
 import { updateWithUndo } from "../operations";
-import { agentItem } from "../pickers";
+import { agentItem, peopleFirst } from "../pickers";
 import { warnBeforeLeaving } from "../unconfirmed";
 import styles from "./Dialogs.module.css";
 import type { ConversationDialogProps } from "./FormDialog";
@@ -62,7 +62,7 @@ function describeDepth({ waiting, oldest_since_ms }: Schemas["QueueTarget"]): st
 
 /** Gives a conversation to a queue, a team or an agent. */
 export function TransferDialog({ conversation: current, onClose }: ConversationDialogProps) {
-  const { isMine } = accessTo(current, useSession());
+  const { isMine, canActAsAssignee } = accessTo(current, useSession());
   const { agents = [], teams = [], queues = [] } = useDirectory().data ?? {};
   const presenceOf = usePresence();
   const targets = useQuery({
@@ -75,7 +75,8 @@ export function TransferDialog({ conversation: current, onClose }: ConversationD
 
   async function transfer(name: string, update: ConversationUpdate, to?: Schemas["Target"]) {
     const message = t("conversation.done.transferred", { number, name });
-    if (!to || !live || current.phase !== "assigned") return updateWithUndo(current, update, message);
+    if (!to || !live || current.phase !== "assigned" || !canActAsAssignee)
+      return updateWithUndo(current, update, message);
     await waitForSends(current);
     // A customer is waiting, so the conversation rings instead of being assigned unnoticed.
     await command({ type: "transfer", conversation, epoch: isMine ? epoch : undefined, to });
@@ -96,9 +97,10 @@ export function TransferDialog({ conversation: current, onClose }: ConversationD
     }),
     ...agents
       .filter(({ agent, disabled }) => !disabled && agent !== current.assignee)
+      .sort(peopleFirst)
       .map((member) => ({
         ...agentItem(member, presenceOf(member.agent)),
-        section: t("conversation.transfer.agents"),
+        section: t(member.bot ? "conversation.bots" : "conversation.transfer.agents"),
         isDisabled: Boolean(live) && mayBeOffline(presenceOf(member.agent)),
         run: () => transfer(member.name, { assignee: member.agent }, { kind: "agent", agent: member.agent }),
       })),

@@ -6,6 +6,7 @@ import { addNotice, reportNotSent } from "@/agent/notices";
 import { api, customerName, errorMessage, getConversation, serverNow, unwrap, useConnectionState } from "@/data";
 import { t } from "@/i18n";
 import { toast } from "@/ui";
+import { confirmationOf } from "../describeChange";
 import { NEW_EMAIL, useNewConversationOpen } from "../drafts/compose";
 import { plainText } from "../drafts/document";
 import { isWorthKeeping, setMode, updateDraft } from "../drafts/drafts";
@@ -138,7 +139,7 @@ function reportUpdate({ id, update }: OutgoingUpdate, change: Change): void {
   const caller = callers.get(id);
   const { number } = change.after;
   if (caller) caller.resolve(change);
-  else toast.success(t(`conversation.done.${update.status === "resolved" ? "resolved" : "updated"}`, { number }));
+  else toast.success(confirmationOf(number, update));
 }
 
 async function attempt(item: Outgoing, signal: AbortSignal): Promise<void> {

@@ -79,7 +79,7 @@ export function BulkBar({ selection }: { selection: Selection }) {
   // As in a mail client, a selection with any unread conversation is marked as read.
   const marking = conversations.some(({ unread }) => unread) ? "markRead" : "markUnread";
   async function mark() {
-    selection.clear();
+    selection.clearIfUnloaded();
     const unresolved = conversations.filter(({ status }) => status !== "resolved");
     const unread = marking === "markUnread";
     const changed = unresolved.filter((conversation) => Boolean(conversation.unread) !== unread);

@@ -1,5 +1,6 @@
 /** Runs bulk updates. Their state is outside React, so that they continue when the user leaves the view. */
 import { type ConversationUpdate, randomId, sleep } from "@kaiwa/sdk";
+import { describeChange } from "@/conversation/describeChange";
 import { waitForSends } from "@/conversation/drafts/pending";
 import { askRequired, missingIn } from "@/conversation/required";
 import { warnBeforeLeaving } from "@/conversation/unconfirmed";
@@ -140,23 +141,30 @@ async function apply(changes: Change[]): Promise<Outcome[]> {
 }
 
 /**
- * Applies the changes. Success is reported in a toast with Undo, and any failure in a report. Only the conversations that
- * failed stay in `selection`. Never rejects.
+ * Applies the changes. Success is reported in a toast with Undo, and any failure in a report. After a failure, only the
+ * conversations that failed stay in `selection`. Never rejects.
  */
 export async function runBulk(action: BulkAction, changes: Change[], selection?: Selection): Promise<void> {
-  selection?.clear();
+  selection?.clearIfUnloaded();
   const outcomes = await warnBeforeLeaving(apply(changes));
   refreshLists();
   refresh({ queryKey: keys.conversations });
   const failed = outcomes.filter(({ error }) => error).map(({ conversation }) => conversation);
   if (failed.length > 0) {
-    selection?.restore(failed);
+    selection?.narrow(
+      failed,
+      outcomes.map(({ conversation }) => conversation),
+    );
     useBulk.setState(({ reports }) => ({ reports: [...reports, { action, outcomes, selection }] }));
     if (!useBulk.getState().hasList)
       toast.error(failureTitle(action, failed.length), { description: t("inbox.bulk.seeReport") });
   } else {
     if (isMessage(action)) useBulkTexts.setState({ [action]: "" });
-    toast.success(t(`inbox.done.${action}`, { count: outcomes.length }), { undo: undoFor(action, outcomes) });
+    const description = ["update", "assign"].includes(action) ? describeChange(changes[0]?.update ?? {}) : undefined;
+    toast.success(t(`inbox.done.${action}`, { count: outcomes.length }), {
+      description,
+      undo: undoFor(action, outcomes),
+    });
   }
   void reopenUnseen(outcomes);
 }

@@ -46,6 +46,9 @@ export function useSelection(rows: Conversation[], listKey: string) {
     [rows, state],
   );
 
+  if (state.listKey === listKey && selected.size < state.ids.size)
+    setState({ ...state, ids: new Set(selected.keys()) });
+
   function stateOf(conversations: Conversation[]): State {
     const loaded = new Set(rows.map(idOf));
     return {
@@ -61,8 +64,12 @@ export function useSelection(rows: Conversation[], listKey: string) {
     select: (conversations: Conversation[]) => setState(stateOf(conversations)),
     selectLoaded: () => setState(stateOf(rows)),
     clear: () => setState(empty(listKey)),
-    /** Selects conversations again, unless the user has gone on to another list or selection. */
-    restore: (conversations: Conversation[]) =>
-      setState((now) => (now.listKey === listKey && now.ids.size === 0 ? stateOf(conversations) : now)),
+    /** Clears a selection that goes beyond the loaded rows, because nothing reports which of those stay in the list. */
+    clearIfUnloaded: () => setState((now) => (now.unloaded.length > 0 ? empty(now.listKey) : now)),
+    /** Selects a part of `all`, unless the user has gone on to another list or selection. */
+    narrow(part: Conversation[], all: Conversation[]) {
+      const ids = new Set(all.map(idOf));
+      setState((now) => (now.listKey === listKey && [...now.ids].every((id) => ids.has(id)) ? stateOf(part) : now));
+    },
   };
 }

@@ -5,8 +5,9 @@ import type { Overrides } from "./filter";
 
 const SORTS = [
   { id: "relevance", sort: "relevance", order: "" },
+  { id: "activity", sort: "activity", order: "" },
+  { id: "idle", sort: "activity", order: "asc" },
   { id: "updated", sort: "updated", order: "" },
-  { id: "idle", sort: "updated", order: "asc" },
   { id: "newest", sort: "started", order: "" },
   { id: "oldest", sort: "started", order: "asc" },
   { id: "priority", sort: "priority", order: "" },

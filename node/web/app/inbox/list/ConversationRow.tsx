@@ -15,7 +15,7 @@ import {
   useNow,
 } from "@/ui";
 import styles from "./Row.module.css";
-import { Preview, type RowProps, State, Tags, UnreadToggle, useRow } from "./rowParts";
+import { activeAt, Preview, type RowProps, State, Tags, UnreadToggle, useRow } from "./rowParts";
 
 /** A deadline is near this long before it, or earlier if its policy already warns of it. */
 const SLA_NEAR_MS = 15 * 60_000;
@@ -34,6 +34,7 @@ export const ConversationRow = memo(function ConversationRow({ sort, ...props }:
   const { channel, subject, priority, started_at_ms } = conversation;
   const assignee = useNames().assigneeName(conversation);
   const { isUnread, link, checkbox } = useRow(props);
+  const sortedTime = { started: started_at_ms, updated: conversation.updated_at_ms }[sort];
   const name = customerName(conversation);
   return (
     <div
@@ -69,13 +70,9 @@ export const ConversationRow = memo(function ConversationRow({ sort, ...props }:
                 <PriorityIcon priority={priority} size={14} />
               </span>
             )}
-            <RelativeTime
-              compact
-              at={sort === "started" ? started_at_ms : (conversation.updated_at_ms ?? started_at_ms)}
-              className={styles.time}
-            />
+            <RelativeTime compact at={sortedTime ?? activeAt(conversation)} className={styles.time} />
           </span>
-          <span className={styles.line}>
+          <span className={clsx(styles.line, styles.preview)}>
             <Preview conversation={conversation} />
             <State conversation={conversation} />
             <Deadline conversation={conversation} isAlwaysShown={sort === "sla_due"} />

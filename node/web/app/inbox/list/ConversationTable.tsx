@@ -19,7 +19,7 @@ import {
   statusLabel,
 } from "@/ui";
 import type { Filter, Overrides } from "../filters/filter";
-import { Preview, type RowProps, State, Tags, UnreadToggle, useRow } from "./rowParts";
+import { activeAt, Preview, type RowProps, State, Tags, UnreadToggle, useRow } from "./rowParts";
 import styles from "./Table.module.css";
 
 /** The columns after the checkbox. `sort` is the server's sort key, and `order` the direction of the first click. */
@@ -32,7 +32,7 @@ const COLUMNS: { id: string; label: MessageKey; sort?: string; order?: "asc" }[]
   { id: "priority", label: "inbox.filter.priority", sort: "priority" },
   { id: "sla", label: "inbox.table.sla", sort: "sla_due", order: "asc" },
   { id: "started", label: "inbox.table.started", sort: "started" },
-  { id: "updated", label: "inbox.table.updated", sort: "updated" },
+  { id: "updated", label: "inbox.table.activity", sort: "activity" },
 ];
 
 /** A new order is a new table, whose header takes the focus over from the old one's. */
@@ -108,7 +108,7 @@ const Cells = memo(function Cells(props: RowProps) {
         <RelativeTime compact at={started_at_ms} />
       </td>
       <td {...cell("updated")}>
-        <RelativeTime compact at={conversation.updated_at_ms ?? started_at_ms} />
+        <RelativeTime compact at={activeAt(conversation)} />
         <UnreadToggle conversation={conversation} isUnread={isUnread} className={styles.atEnd} />
       </td>
     </>

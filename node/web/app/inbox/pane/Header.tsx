@@ -1,6 +1,6 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { useMutation } from "@tanstack/react-query";
-import { AlarmClock, Ellipsis, Forward } from "lucide-react";
+import { AlarmClock, Ellipsis, Forward, Lock } from "lucide-react";
 import { Fragment, lazy, type ReactNode, useState } from "react";
 import { useReadNotifications } from "@/agent/notifications";
 import { CallControls } from "@/calls";
@@ -12,7 +12,7 @@ import { attempt, updateWithUndo } from "@/conversation/operations";
 import { SnoozeMenu } from "@/conversation/pickers";
 import { mostUrgentTarget, SlaCountdown } from "@/conversation/SlaCountdown";
 import { setAside } from "@/conversation/unseen";
-import { command, customerName, serverNow, useSession } from "@/data";
+import { command, customerName, nextStep, serverNow, useSession } from "@/data";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import { Isolated } from "@/navigation/Isolated";
@@ -58,7 +58,7 @@ export function Header({ conversation, isActive, start, end }: HeaderProps) {
   usePropertyCommands(conversation, isActive);
   useReadNotifications(conversation.conversation, isActive);
   const runPrimary = useMutation({ mutationFn: async () => primary?.run() });
-  const { canUpdate, isHost } = accessTo(conversation, session);
+  const { canUpdate, isHost, lock } = accessTo(conversation, session);
   const { number, subject, channel, epoch, live } = conversation;
   const name = customerName(conversation);
   const slaTarget = mostUrgentTarget(conversation);
@@ -128,6 +128,16 @@ export function Header({ conversation, isActive, start, end }: HeaderProps) {
                 ))}
               </Fragment>
             ))}
+            {lock && <MenuSeparator />}
+            {lock && (
+              <MenuItem
+                isDisabled
+                icon={Lock}
+                description={t(`conversation.locked.${lock}`, { next: nextStep("members:write") })}
+              >
+                {t("conversation.locked")}
+              </MenuItem>
+            )}
           </Menu>
         </MenuTrigger>
         {primary && (

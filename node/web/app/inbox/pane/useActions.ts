@@ -154,7 +154,11 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
     [
       canUpdate && action("subject", Pencil, "subject"),
       canUpdate && action("summary", NotebookPen, "summary"),
-      canWork && !isCall && accounts.length > 0 && action("channel", ArrowLeftRight, "channel"),
+      canWork &&
+        access.canActAsAssignee &&
+        !isCall &&
+        accounts.length > 0 &&
+        action("channel", ArrowLeftRight, "channel"),
       canUpdate && !current.merged_into && action("merge", Merge, "merge"),
       canUpdate &&
         readsContacts &&

@@ -35,7 +35,12 @@ export function usePropertyCommands(current: Conversation, isActive: boolean): v
     [
       ...agents
         .filter(({ agent, disabled }) => !disabled && agent !== assignee && !(live && presenceOf(agent) === "offline"))
-        .map(({ agent, name }) => command("assign", name, { assignee: agent, if_unassigned: !assignee })),
+        .map(({ agent, name, bot }) =>
+          command("assign", bot ? t("conversation.botName", { name }) : name, {
+            assignee: agent,
+            if_unassigned: !assignee,
+          }),
+        ),
       ...(assignee ? [command("unassign", "", { assignee: null })] : []),
       ...PRIORITIES.map((priority) => command("priority", priorityLabel(priority), { priority })),
       ...teams.map(({ name }) => command("team", name, { team: name })),

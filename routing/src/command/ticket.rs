@@ -59,7 +59,8 @@ pub struct NewTicket {
 pub enum TicketOrigin {
     /// A note. No response is owed until the customer writes.
     Note(Body),
-    /// A copy of what the customer sent in another conversation, to which a first response is owed from now on.
+    /// A copy of what the customer sent in another conversation, to which a response is owed from now on. The
+    /// customer of a chat can see the new conversation at once.
     Split {
         /// The conversation that has the original. Its erasure and its legal holds extend to the new one.
         source: ConversationId,

@@ -1,4 +1,4 @@
-//! Moves a customer's message to a new conversation.
+//! Copies a customer's message to a new conversation.
 //!
 //! A transcript never loses an entry, and each conversation has its own keys. The new conversation therefore gets a copy
 //! of the message and its files, and a [`ConversationSplit`] entry in each transcript links the two. The new
@@ -31,14 +31,14 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 
-/// The sequence number of the copied message, or of the first entry if only files were moved.
+/// The sequence number of the copied message, or of the first entry if only files were copied.
 const COPY_SEQ: Seq = 1;
 
 pub(crate) fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(split_conversation))
 }
 
-/// A request to move a message to a new conversation.
+/// A request to copy a message to a new conversation.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct SplitRequest {
@@ -50,7 +50,7 @@ struct SplitRequest {
     route: Option<bool>,
 }
 
-/// The result of moving a message to a new conversation.
+/// The result of copying a message to a new conversation.
 #[derive(Debug, Serialize, ToSchema)]
 struct SplitResponse {
     /// The ID of the new conversation.
@@ -69,7 +69,7 @@ enum SplitDirection {
     Into,
 }
 
-/// Staff moved a message to a new conversation. Both conversations have this entry, and only staff see it.
+/// Staff copied a message to a new conversation. Both conversations have this entry, and only staff see it.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub(crate) struct ConversationSplit {
     /// The ID of the other conversation.
@@ -78,7 +78,7 @@ pub(crate) struct ConversationSplit {
     direction: SplitDirection,
     /// The `seq` of the message or file in the original conversation.
     of: u64,
-    /// The person who moved it. Absent for an API key.
+    /// The person who copied it. Absent for an API key.
     #[serde(skip_serializing_if = "Option::is_none")]
     agent: Option<AgentId>,
 }
@@ -120,11 +120,12 @@ fn is_inherited(name: &str) -> bool {
             || [reserved::SUBJECT, reserved::HUMAN_REQUESTED, reserved::UNANSWERED].contains(&name))
 }
 
-/// Moves a customer's message to a new conversation.
+/// Copies a customer's message to a new conversation.
 ///
 /// The new conversation has the same customer and channel, and begins with a copy of the message and its files. The
-/// original stays in its transcript. A `split` entry in each conversation refers to the other. The customer cannot see
-/// the new conversation and is sent nothing until staff reply in it. An email reply then answers the moved email.
+/// original stays in its transcript. A `split` entry in each conversation refers to the other. The customer of a web
+/// chat sees the new chat at once. Other customers are sent nothing until staff reply. An email reply answers the copied
+/// email.
 ///
 /// Redacting or deleting either copy affects both. Erasing this conversation also erases the new one, or only redacts the
 /// copy if the two no longer have the same contact. If the request fails while it copies the files, repeat it with the same

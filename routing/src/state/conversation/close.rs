@@ -104,7 +104,10 @@ pub(crate) fn outcome_without_answer(d: &mut Draft<'_>, id: ConversationId) -> R
     d.conversation_mut(id)?;
     let row = d.conversation(id)?;
     let waited_ms = unserved_wait_ms(d, row)?;
-    if !row.awaits_first_reply() {
+    // A merge's target continues the wait of its duplicate, but a customer who is talking to a person has not given up.
+    let is_served =
+        d.version >= RESPONSES_SINCE && !row.triage().merged.is_empty() && row.has_agent_reply() && !row.in_queue();
+    if !row.awaits_first_reply() || is_served {
         return Ok(CloseOutcome::Answered);
     }
     let short_ms = match row.queue {

@@ -93,6 +93,10 @@ fn open(d: &mut Draft<'_>, ticket: &NewTicket) -> Result<Receipt, Rejection> {
     {
         offer::force_assign(d, id, agent, Factor::Started.text().to_owned())?;
     }
+    // A split chat has only the customer's own words. It was internal until here so that it gets no second greeting.
+    if matches!(ticket.origin, TicketOrigin::Split { .. }) && d.conversation(id)?.is_live() {
+        message::update_attributes(d, id, &[(INTERNAL.to_owned(), None)].into(), AttributeSource::Client)?;
+    }
     Ok(Receipt {
         seq,
         ..d.receipt_for(id)
@@ -110,7 +114,12 @@ fn record_origin(d: &mut Draft<'_>, ticket: &NewTicket) -> Result<Option<u64>, R
         }
         TicketOrigin::Split { source, message, email } => (*source, message, email),
     };
-    let last_message = d.conversation(source)?.delivery().last_message.clone();
+    let original = d.conversation(source)?;
+    let last_message = original.delivery().last_message.clone();
+    if original.is_live() && original.has_agent_reply() && !original.is_with_bot() {
+        // The customer has had their first response in the original chat, so the copy is owed a next one.
+        response::apply(d, id, (Effect::Responds, Action::OutboundStart), None)?;
+    }
     d.emit(Event::Derived {
         source,
         conversation: id,

@@ -225,6 +225,7 @@ async fn a_split_copies_the_message_and_its_files_and_redaction_and_erasure_reac
         (view.subject(), view.assignee, view.awaiting_reply),
         (Some("PIN"), Some(AIKO), true)
     );
+    rig.get(&path(copy), &ann).await.ok();
     assert_eq!(entries(&rig, &id, &aiko, "split").await[0]["other"], copy);
     assert_eq!(entries(&rig, copy, &aiko, "split").await[0]["other"], id.as_str());
     let file = entries(&rig, copy, &aiko, "file").await.remove(0);

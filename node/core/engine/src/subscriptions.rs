@@ -11,6 +11,7 @@
 //! Delivery is at most once. A socket detects gaps by comparing an entry's `prev` with the last `seq` that it has, then
 //! queries the missing entries and drops duplicates. It also reads from its cursor after every [`Push::Resync`].
 
+pub mod customers;
 pub mod inbox;
 pub mod positions;
 mod registration;
@@ -54,6 +55,8 @@ pub enum Push {
     Entry(Arc<Entry>),
     /// The new state of a followed conversation.
     Conversation(Arc<ConversationView>),
+    /// A chat of the socket's customer that the socket may not know of. See [`customers`].
+    OwnChat(Arc<ConversationView>),
     /// A participant has read the conversation up to this sequence number.
     Read(ConversationId, Reader, Seq),
     /// A participant started (`true`) or stopped (`false`) typing. This is never stored.
@@ -119,6 +122,7 @@ struct Followers {
     by_key: HashMap<Key, Vec<Follower>>,
     /// The inbox of every socket on this node, by subscription number.
     drains: HashMap<u64, Inbox>,
+    customers: customers::Sockets,
     shards: BTreeMap<ShardId, ShardRegistration>,
 }
 
@@ -297,6 +301,7 @@ impl Subscriptions {
                 followers.resync(&(one.tenant, Followed::Conversation(*conversation)), |_| true);
             }
         }
+        followers.customers.announce(events);
         let Some(listening) = followers.shards.get_mut(&shard) else {
             return;
         };

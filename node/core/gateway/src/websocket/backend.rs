@@ -21,7 +21,7 @@ use futures::future::BoxFuture;
 use protocol::access::Identity;
 use protocol::inbox::ViewerActivity;
 use routing::command::Reader;
-use routing::ids::{AgentId, ConversationId, Millis, TenantId};
+use routing::ids::{AgentId, ConversationId, CustomerId, Millis, TenantId};
 use routing::settings::Classification;
 use runtime::error::EngineError;
 use runtime::problem::Problem;
@@ -142,6 +142,8 @@ pub trait GatewayBackend: CommandExecutor {
     fn follow_position(&self, tenant: TenantId, conversation: ConversationId, to: Inbox) -> SubscriptionGuard;
     /// Sends an agent's notifications, such as offers, to the inbox `to` until the returned guard is dropped.
     fn follow_agent(&self, tenant: TenantId, agent: AgentId, to: Inbox) -> SubscriptionGuard;
+    /// Tells the inbox `to` about the chats that staff start for a customer, until the returned guard is dropped.
+    fn follow_customer(&self, tenant: TenantId, customer: CustomerId, to: Inbox) -> SubscriptionGuard;
     /// Notifies the inbox `to` when this node starts draining, unless the returned guard has been dropped.
     fn watch_drain(&self, to: Inbox) -> SubscriptionGuard;
     /// Publishes a typing indicator from `who` to the conversation's subscribers.

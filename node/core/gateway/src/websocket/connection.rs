@@ -198,6 +198,7 @@ pub struct Connection {
     inbox_watch: Option<Arc<Inbox>>,
     watches: Vec<Watched>,
     _drain: SubscriptionGuard,
+    _own_chats: Option<SubscriptionGuard>,
 }
 
 impl Connection {
@@ -213,6 +214,8 @@ impl Connection {
         pushes: Inbox,
     ) -> Self {
         let drain = backend.watch_drain(pushes.clone());
+        let own_chats = (caller.identity.customer())
+            .map(|customer| backend.follow_customer(caller.identity.tenant, customer.clone(), pushes.clone()));
         let mut connection = Self {
             backend,
             caller,
@@ -236,6 +239,7 @@ impl Connection {
             watches: Vec::new(),
             rights: PermissionState::of(token),
             _drain: drain,
+            _own_chats: own_chats,
         };
         connection.begin(resume);
         connection

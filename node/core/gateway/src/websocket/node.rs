@@ -38,7 +38,7 @@ use protocol::access::IdentityKind;
 use protocol::inbox::ViewerActivity;
 use routing::command::{Command, IdempotencyKey, Reader};
 use routing::event::Receipt;
-use routing::ids::{AgentId, ConversationId, Millis, TenantId};
+use routing::ids::{AgentId, ConversationId, CustomerId, Millis, TenantId};
 use routing::settings::{AgentSettings, Classification};
 use runtime::clock;
 use runtime::error::EngineError;
@@ -315,6 +315,10 @@ impl GatewayBackend for NodeBackend {
 
     fn follow_agent(&self, tenant: TenantId, agent: AgentId, to: Inbox) -> SubscriptionGuard {
         Box::new(self.engine.subscriptions().follow_agent(tenant, agent, to))
+    }
+
+    fn follow_customer(&self, tenant: TenantId, customer: CustomerId, to: Inbox) -> SubscriptionGuard {
+        Box::new(self.engine.subscriptions().follow_customer(tenant, customer, to))
     }
 
     fn watch_drain(&self, to: Inbox) -> SubscriptionGuard {

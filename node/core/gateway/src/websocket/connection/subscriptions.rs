@@ -285,6 +285,9 @@ impl Connection {
                 }
             }
             Push::Conversation(view) => self.view_pushed(view, out),
+            // The client has chosen to leave a chat that it has unfollowed.
+            Push::OwnChat(view) if self.remembered.contains_key(&view.conversation) => {}
+            Push::OwnChat(view) => self.follow_own(view),
             Push::Position(conversation, waiting) => {
                 if self
                     .conversations
@@ -489,14 +492,18 @@ impl Connection {
         }
     }
 
+    fn follow_own(&mut self, view: Arc<ConversationView>) {
+        // An internal ticket is filed under its customer, who must not learn of it.
+        if self.conversations.len() < FOLLOWED_MAX && self.caller.identity.may_see(&view) {
+            self.follow(view.conversation, None, false, Some(view));
+        }
+    }
+
     pub(super) fn open_conversations_done(&mut self, result: Result<Vec<ConversationView>, Problem>) {
         match result {
             Ok(open) => {
                 for view in open {
-                    // An internal ticket is filed under its customer, who must not learn of it.
-                    if self.conversations.len() < FOLLOWED_MAX && self.caller.identity.may_see(&view) {
-                        self.follow(view.conversation, None, false, Some(Arc::new(view)));
-                    }
+                    self.follow_own(Arc::new(view));
                 }
             }
             Err(problem) => tracing::debug!(code = %problem.code, "failed to list a customer's conversations"),

@@ -671,6 +671,10 @@ impl GatewayBackend for Node {
         self.world.follow(What::Agent(agent), None, to)
     }
 
+    fn follow_customer(&self, _: TenantId, _: CustomerId, _: Inbox) -> SubscriptionGuard {
+        Box::new(())
+    }
+
     fn watch_drain(&self, to: Inbox) -> SubscriptionGuard {
         self.world.follow(What::Drain(self.number), None, to)
     }

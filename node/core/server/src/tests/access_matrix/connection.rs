@@ -20,7 +20,7 @@ use protocol::frames::{ClientEnvelope, Resume};
 use protocol::inbox::ViewerActivity;
 use routing::command::{Command, IdempotencyKey, Reader};
 use routing::event::Receipt;
-use routing::ids::{AgentId, ConversationId, Millis, TenantId};
+use routing::ids::{AgentId, ConversationId, CustomerId, Millis, TenantId};
 use routing::settings::{AgentSettings, Classification};
 use runtime::error::EngineError;
 use runtime::problem::Problem;
@@ -170,6 +170,10 @@ impl GatewayBackend for Sockets {
     }
 
     fn follow_agent(&self, _: TenantId, _: AgentId, _: Inbox) -> SubscriptionGuard {
+        Box::new(())
+    }
+
+    fn follow_customer(&self, _: TenantId, _: CustomerId, _: Inbox) -> SubscriptionGuard {
         Box::new(())
     }
 

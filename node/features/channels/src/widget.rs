@@ -27,7 +27,8 @@ use engine::{AppState, Reply, routes};
 use jsonwebtoken::{Algorithm, DecodingKey, Validation, decode};
 use policy::resources::{ProactiveMessage, Translations, Widget};
 use protocol::access::Identity;
-use protocol::attribute::Attributes;
+use protocol::attribute::reserved::CHAT_WIDGET;
+use protocol::attribute::{Attribute, Attributes};
 use protocol::frames::web_chat;
 use protocol::token::{Grant, Role, SigningKey, TenantKey, issue_token, unix_now_s};
 use routing::event::Phase;
@@ -89,11 +90,11 @@ pub struct WidgetResponse {
     /// If so, a client that has a token gets them from
     /// `GET /v1/me/widgets/{widget}/proactive-messages`.
     pub has_segments: bool,
-    /// Up to three agents who have a public profile and take chats, regardless of their presence. Absent if there are
-    /// none, or the widget has `hide_team`.
+    /// Up to three agents who have a public profile and take this widget's chats, regardless of their presence. Absent
+    /// if there are none, or the widget has `hide_team`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub team: Vec<AgentProfile>,
-    /// The current availability of agents for web chat.
+    /// The current availability of agents in the queue that this widget's chats are routed to.
     pub availability: Availability,
     /// The settings for subscribing to Web Push notifications. Absent if the widget has no usable push account.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -154,16 +155,18 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Load
     let translations = state.translations(tenant).await?;
     add_translations(&mut widget, &translations);
     let somebody = Identity::for_customer(tenant, CustomerId("visitor".to_owned()));
-    let availability = prospect(state, &somebody, web_chat(), Attributes::new()).await?;
+    // Routing rules can send each widget's chats to another queue.
+    let attributes = Attributes::from([(CHAT_WIDGET.to_owned(), Attribute::Text(name.to_owned()))]);
+    let availability = prospect(state, &somebody, web_chat(), attributes).await?;
     let notifications = match &widget.push_channel {
         Some(account) => push::web_config(state, tenant, account).await?,
         None => None,
     };
     let options = ChatOptions::load(state, tenant).await?;
     let segments = segments::load(state, tenant, &widget).await?;
-    let team = match widget.hide_team {
-        true => Vec::new(),
-        false => profiles::team(state, tenant).await?,
+    let team = match availability.queue.filter(|_| !widget.hide_team) {
+        Some(queue) => profiles::team(state, tenant, queue).await?,
+        None => Vec::new(),
     };
     let logo_digest = widget.logo.as_deref().map(images::digest);
     let originals = widget.fields.iter().flat_map(|field| {

@@ -42,6 +42,15 @@ async fn add_personal_items(fixture: &Fixture) -> Result<()> {
             .admin(Method::PATCH, &path, json!({"display_name": given_name}))
             .await?;
     }
+    // The shop's widget shows those who serve its queue and have a profile.
+    for (name, agent) in &personas.agents {
+        if personas.accounts.values().any(|account| account == agent) {
+            let path = format!("/agents/{agent}/profile");
+            fixture
+                .admin(Method::PATCH, &path, json!({"display_name": name}))
+                .await?;
+        }
+    }
     let view = json!({"name": "Wholesale", "filter": {"tag": "wholesale"}, "shared": true});
     fixture.supervise(Method::POST, "/v1/views", view).await?;
     let text = "Happy steeping, and write any time!\n\n**Alex** from Hana's Tea Shop";

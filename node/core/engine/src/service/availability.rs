@@ -5,7 +5,7 @@ use policy::language::language_of;
 use policy::rules::RoutingOverrides;
 use protocol::access::Identity;
 use protocol::attribute::Attributes;
-use routing::ids::Channel;
+use routing::ids::{Channel, QueueId};
 use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -37,6 +37,9 @@ pub struct Availability {
     /// The automatic message that the customer would receive because the conversation cannot be served now, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
+    /// The queue that this describes. Customers are not told.
+    #[serde(skip)]
+    pub queue: Option<QueueId>,
 }
 
 /// A bot answers at once, whether or not human agents are working.
@@ -48,6 +51,7 @@ const ANSWERED_BY_BOT: Availability = Availability {
     p50_ms: Some(0),
     p90_ms: Some(0),
     text: None,
+    queue: None,
 };
 
 impl From<QueueAvailability> for Availability {
@@ -61,6 +65,7 @@ impl From<QueueAvailability> for Availability {
             p50_ms: newcomer.estimate.map(|estimate| estimate.p50_ms),
             p90_ms: newcomer.estimate.map(|estimate| estimate.p90_ms),
             text: prospect.text,
+            queue: prospect.queue,
         }
     }
 }
@@ -85,12 +90,14 @@ pub async fn prospect(
         .classify(identity, &mut start, &RoutingOverrides::default())
         .await?;
     let preferred = classification.preferred_agent.as_ref().map(|preferred| preferred.agent);
+    let first_queue = classification.queues.first().copied();
     let question = query::Availability {
         channel: start.channel,
         classification: Box::new(classification),
     };
     let newcomer = state.query(identity.tenant, question).await?;
     let mut availability = Availability::from(newcomer);
+    let queue = availability.queue.or(first_queue);
     if let (Some(text), Some(language)) = (&mut availability.text, language_of(&start.attributes)) {
         let translations = state.translations(identity.tenant).await?;
         *text = translations.translate(text, language);
@@ -99,8 +106,11 @@ pub async fn prospect(
     if let Some(agent) = preferred.filter(|_| !is_full) {
         let bots = state.query(identity.tenant, query::Rules).await?.bots;
         if bots.iter().any(|(bot, _)| *bot == agent) {
-            return Ok(ANSWERED_BY_BOT);
+            return Ok(Availability {
+                queue,
+                ..ANSWERED_BY_BOT
+            });
         }
     }
-    Ok(availability)
+    Ok(Availability { queue, ..availability })
 }

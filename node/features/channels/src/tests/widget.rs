@@ -333,3 +333,26 @@ async fn a_visit_lists_recent_pages_without_touching_the_conversation() {
         .ok();
     assert_eq!(report(&["late"]).await.problem(), (409, "wrong_state"));
 }
+
+#[tokio::test]
+async fn a_merged_chat_leads_only_to_the_customers_own_chat_and_is_not_abandoned() {
+    let (rig, ann, sue) = (crate::tests::rig().await, customer("ann"), supervisor());
+    let (id, _) = rig.assigned_conversation().await;
+    let path = |action: &str| format!("/v1/conversations/{id}/{action}");
+    let reply = json!({"body": {"text": "Hello"}});
+    rig.post(&path("messages"), &agent("aiko"), reply).await.ok();
+    for (name, target) in [("ann", json!(id)), ("bob", Value::Null)] {
+        let token = customer(name);
+        let start = json!({"channel": "web_chat", "attributes": {"name": name}, "message": {"text": "Also"}});
+        let source = rig.post("/v1/conversations", &token, start).await.ok()["receipt"]["conversation"].take();
+        rig.post(&path("merge"), &sue, json!({"source": source})).await.ok();
+        let history = rig.get("/v1/me/conversations", &token).await.ok();
+        let mut chats = history["conversations"].as_array().unwrap().iter();
+        let chat = chats.find(|chat| chat["conversation"] == source).unwrap();
+        assert_eq!((&chat["merged_into"], &chat["name"]), (&target, &json!(name)));
+    }
+
+    rig.post(&path("close"), &ann, json!({})).await.ok();
+    let ended = rig.state.view(OWN_TENANT, id.parse().unwrap()).await.unwrap();
+    assert_eq!(ended.outcome, Some(routing::event::CloseOutcome::Answered));
+}

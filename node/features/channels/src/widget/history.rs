@@ -13,7 +13,7 @@ use protocol::access::Identity;
 use protocol::conversation::{EntryContent, Party};
 use protocol::frames::web_chat;
 use protocol::inbox::{MessagePreview, PreviewSource};
-use routing::command::Reader;
+use routing::command::{Reader, Value};
 use routing::conversation::channels::TRANSCRIPT_OF;
 use routing::event::{ConversationView, DELETED, Phase};
 use routing::ids::{AgentId, ConversationId};
@@ -70,6 +70,15 @@ struct ChatSummary {
     agent: Option<AgentId>,
     /// Whether there is a reply that the customer has neither read nor answered.
     unread: bool,
+    /// The chat that this one was merged into. Absent if the customer cannot read that chat.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    merged_into: Option<ConversationId>,
+    /// The chat's `name` attribute, with which a client can fill in its forms.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    name: Option<String>,
+    /// The chat's `email` attribute.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    email: Option<String>,
 }
 
 /// Lists the calling customer's chats with previews, newest first.
@@ -113,7 +122,12 @@ async fn list_own_chats(
     let (views, next) = scope::visible_page(&*state.backend, identity.tenant, page, history, is_listed).await?;
     let mut conversations = Vec::new();
     for view in &views {
-        conversations.push(summarize(&state, &identity, view).await?);
+        let mut summary = summarize(&state, &identity, view).await?;
+        if let Some(target) = view.merged_into {
+            let found = state.query(identity.tenant, query::Conversation(target)).await?;
+            summary.merged_into = found.as_ref().is_some_and(is_listed).then_some(target);
+        }
+        conversations.push(summary);
     }
     Ok(axum::Json(ChatHistory {
         conversations,
@@ -126,6 +140,10 @@ async fn summarize(state: &AppState, identity: &Identity, view: &ConversationVie
     let (tail, _) = visible_entries(state, identity, view.conversation, after, TAIL_ENTRIES).await?;
     let read = view.read.iter().find(|(reader, _)| *reader == Reader::Customer);
     let read_seq = read.map_or(0, |(_, seq)| *seq);
+    let attribute = |name: &str| match view.attributes.get(name) {
+        Some(Value::Text(text)) => Some(text.clone()),
+        _ => None,
+    };
     let mut summary = ChatSummary {
         conversation: view.conversation,
         closed: state.render_conversation(identity, view).phase == Phase::Closed,
@@ -133,6 +151,9 @@ async fn summarize(state: &AppState, identity: &Identity, view: &ConversationVie
         preview: None,
         agent: None,
         unread: false,
+        merged_into: None,
+        name: attribute("name"),
+        email: attribute("email"),
     };
     for entry in &tail {
         let (author, text) = match &entry.content {

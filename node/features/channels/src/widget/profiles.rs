@@ -14,7 +14,7 @@ use engine::{AppState, Reply, query, routes};
 use policy::image::InlineImage;
 use protocol::access::Identity;
 use protocol::frames::web_chat;
-use routing::ids::{AgentId, TenantId};
+use routing::ids::{AgentId, QueueId, TenantId};
 use runtime::budgets::Budget;
 use runtime::cache::TtlCache;
 use runtime::problem::Problem;
@@ -89,20 +89,20 @@ impl Default for TeamCache {
     }
 }
 
-/// Returns the people whom a widget shows to every visitor, those with a picture first.
+/// Returns the members of `queue` whom a widget shows to every visitor, those with a picture first.
 ///
 /// Only a profile that was filled in counts, because it was written for customers. Presence plays no part, so that
 /// nobody can tell from the widget when a person works.
 ///
 /// # Errors
 /// Fails if the cluster is unavailable.
-pub(super) async fn team(state: &AppState, tenant: TenantId) -> Result<Vec<AgentProfile>, Problem> {
+pub(super) async fn team(state: &AppState, tenant: TenantId, queue: QueueId) -> Result<Vec<AgentProfile>, Problem> {
     let revision = state.records(tenant).revision(PROFILES).await?;
     let TeamCache(cache) = state.extension::<TeamCache>();
     let profiles = cache.get_or_load((tenant, revision), candidates(state, tenant)).await?;
     let takes_chats = |agent: AgentId| {
         let settings = state.backend.agent_settings(tenant, agent);
-        settings.is_some_and(|settings| !settings.queues.is_empty() && settings.capacity.serves(&web_chat()))
+        settings.is_some_and(|settings| settings.queues.contains_key(&queue) && settings.capacity.serves(&web_chat()))
             && !state.backend.metadata().is_disabled(tenant, agent)
     };
     let shown = profiles.iter().filter(|profile| takes_chats(profile.agent));

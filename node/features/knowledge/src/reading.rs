@@ -1,7 +1,9 @@
-//! The route from which the widget and the inbox get a formatted article.
+//! The routes from which the widget and the inbox get articles to read.
 
 use axum::Json;
 use axum::extract::State;
+use axum::http::header;
+use axum::response::IntoResponse;
 use engine::http::caller::Caller;
 use engine::http::input::{PathParams, QueryParams};
 use engine::service::abuse;
@@ -19,9 +21,12 @@ use crate::site::Site;
 
 /// Leaves room for a greeting within the size limit of a message.
 const MESSAGE_MAX_BYTES: usize = 24_000;
+const FEATURED_MAX: usize = 4;
 
 pub(crate) fn routes() -> OpenApiRouter<AppState> {
-    OpenApiRouter::new().routes(routes!(get))
+    OpenApiRouter::new()
+        .routes(routes!(get))
+        .routes(routes!(list_featured_articles))
 }
 
 #[derive(Debug, Deserialize, IntoParams)]
@@ -87,4 +92,63 @@ async fn get(
         }
     });
     content.await.map(Json).map_err(|_| Problem::internal())
+}
+
+/// A few public articles to browse.
+#[derive(Debug, Serialize, ToSchema)]
+struct FeaturedArticles {
+    /// Up to four articles, in display order.
+    articles: Vec<FeaturedArticle>,
+}
+
+/// An article whose content is not loaded yet.
+#[derive(Debug, Serialize, ToSchema)]
+struct FeaturedArticle {
+    /// The name of the article.
+    name: String,
+    /// The language code of `title`.
+    language: String,
+    /// The title, as plain text.
+    title: String,
+}
+
+/// Lists a few public articles to show before a search.
+///
+/// They are the first articles of the help center's categories. Those with the lowest `position` come first. A client may
+/// cache the list for five minutes.
+///
+/// # Errors
+/// Returns 401 if the request has no valid credential.
+#[utoipa::path(
+    get, path = "/v1/articles/featured", tag = "knowledge", params(ArticleContentParams),
+    responses((status = 200, body = FeaturedArticles)),
+    extensions(("x-permission" = json!("authenticated")), ("x-audit" = json!("none")))
+)]
+async fn list_featured_articles(
+    State(state): State<AppState>,
+    Caller(identity): Caller,
+    QueryParams(params): QueryParams<ArticleContentParams>,
+) -> Result<impl IntoResponse, Problem> {
+    let catalog = catalog::current(&state, identity.tenant).await?;
+    let language = best_language(&catalog.contents, params.language.as_deref().unwrap_or_default());
+    let mut first = Vec::new();
+    if let Some(sections) = catalog.contents.get(language) {
+        for section in sections.values() {
+            first.extend(section.iter().take(FEATURED_MAX).enumerate());
+        }
+    }
+    first.sort_by_key(|(rank, published)| (*rank, published.article.position.unwrap_or(u32::MAX)));
+    let articles = (first.iter().take(FEATURED_MAX))
+        .map(|(_, published)| FeaturedArticle {
+            name: published.name.clone(),
+            language: language.to_owned(),
+            title: translate(&published.article.title, language).to_owned(),
+        })
+        .collect();
+    // The URL is the same for every tenant.
+    let headers = [
+        (header::CACHE_CONTROL, "private, max-age=300"),
+        (header::VARY, "authorization, cookie"),
+    ];
+    Ok((headers, Json(FeaturedArticles { articles })))
 }

@@ -52,6 +52,10 @@ async fn no_page_shows_drafts_or_internal_articles() {
     )
     .await;
     put(&node, "article", "secret", hidden).await;
+    let reader = testing::customer("ann");
+    let featured = node.get("/v1/articles/featured?language=en", &reader).await.ok();
+    let returns = json!({ "name": "returns", "language": "en", "title": "Refund <policy>" });
+    assert_eq!(featured["articles"], json!([returns]));
     for path in [
         "en",
         "en/articles",

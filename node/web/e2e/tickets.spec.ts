@@ -177,10 +177,10 @@ test("an email moves to a new conversation, in which the thread continues", asyn
   const message = ui.log.getByRole("article").filter({ hasText: "invoice.txt" });
   await expect.poll(async () => JSON.stringify(await mia.entries(first.id))).toMatch(/"kind":"file".*invoice\.txt/);
   await message.getByRole("button", { name: "Message actions" }).click();
-  await ui.choose("Move to a new conversation");
+  await ui.choose("Split into a new conversation");
   await ui.dialog.getByRole("textbox", { name: "Subject" }).fill("Double charge");
   await checkScreen(ui.page, "split-dialog");
-  await ui.submit("Move");
+  await ui.submit("Split");
 
   await expect(ui.log.getByRole("link", { name: `#${first.number} Broken teapot` })).toBeVisible();
   await expect(ui.log).toContainText("invoice.txt");
@@ -205,10 +205,10 @@ test("a chat message moves to a new conversation that the rules route", async ({
   const message = ui.log.getByRole("article").filter({ hasText: "change my address" });
   await message.hover();
   await message.getByRole("button", { name: "Message actions" }).click();
-  await ui.choose("Move to a new conversation");
+  await ui.choose("Split into a new conversation");
   await ui.dialog.getByText("Whoever the routing rules choose").click();
-  await ui.submit("Move");
-  await expect(ui.log).toContainText(/Mia Berg moved a message to #\d+/);
+  await ui.submit("Split");
+  await expect(ui.log).toContainText(/Mia Berg copied a message to #\d+/);
   await expect(ui.offers.getByRole("button", { name: "Accept" })).toBeVisible();
 });
 

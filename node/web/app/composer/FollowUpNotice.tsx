@@ -1,6 +1,7 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { BellRing, Mail, TriangleAlert } from "lucide-react";
 import { useState } from "react";
+import { isInternal } from "@/conversation/access";
 import { useSubmission } from "@/conversation/dialogs/useSubmission";
 import { pathOf, useChannelAccounts, useFollowUp } from "@/conversation/queries";
 import { api, customerName, errorMessage, nextStep, unwrap } from "@/data";
@@ -68,6 +69,8 @@ export function FollowUpNotice({ conversation }: { conversation: Conversation })
   const obstacle = account ? "noAddress" : hasMailbox ? "mailboxOff" : "noMailbox";
   const byEmail = values.name === address ? "emailUnnamed" : "email";
   const way = push ? (emails ? "pushAndEmail" : "push") : emails ? byEmail : obstacle;
+  // The customer of an internal ticket counts as absent, even with the widget open.
+  const hidden = emails ? "internalEmail" : "internal";
   const Icon = push ? BellRing : emails ? Mail : TriangleAlert;
   // An address from a token or from staff takes precedence over the one that this form sets.
   const canEdit = account && (!address || address === conversation.attributes?.email?.toString().trim());
@@ -76,7 +79,8 @@ export function FollowUpNotice({ conversation }: { conversation: Conversation })
       <p role="status">
         <Icon size={14} />
         <span>
-          {t(`followUp.${way}`, values)} {!canReach && !account && !canConnect && nextStep()}
+          {t(`followUp.${isInternal(conversation) ? hidden : way}`, values)}{" "}
+          {!canReach && !account && !canConnect && nextStep()}
         </span>
       </p>
       {isEditing ? (

@@ -13,8 +13,8 @@ function Item({ conversation }: { conversation: Conversation }) {
   const { channel, preview, status, disposition, attributes, started_at_ms, tags = [] } = conversation;
   useDirectory();
   const summary = attributes?.["staff.summary"] ?? attributes?.["staff.model_summary"];
-  const outcome =
-    status === "resolved" ? [disposition ? displayName("disposition", disposition) : statusLabel(status)] : [];
+  const resolution = disposition ? displayName("disposition", disposition) : statusLabel("resolved");
+  const outcome = status === "resolved" ? [conversation.merged_into ? t("panel.history.merged") : resolution] : [];
   return (
     <Link to="/conversations/$number" params={{ number: referenceOf(conversation) }} className={styles.past}>
       <ChannelIcon channel={channel} size={14} />

@@ -12,7 +12,7 @@ import type { Row } from "./types";
 
 const SplitDialog = lazyPage(() => import("../dialogs/SplitDialog"), "SplitDialog");
 
-/** Returns whether the user can move a row's message to a new conversation. */
+/** Returns whether the user can copy a row's message to a new conversation. */
 function useCanSplit({ entry, isMoved }: Row): boolean {
   const session = useSession();
   const current = useConversation(entry.conversation).data;
@@ -20,7 +20,7 @@ function useCanSplit({ entry, isMoved }: Row): boolean {
   return !["voice", "voicemail"].includes(current.channel) && accessTo(current, session).canUpdate;
 }
 
-/** Returns the menu item that moves a row's message, if the user can, and its dialog, which goes outside the menu. */
+/** Returns the menu item that splits off a row's message, if the user can, and its dialog, which goes outside the menu. */
 export function useSplit(row: Row) {
   const [isOpen, setOpen] = useState(false);
   const close = () => setOpen(false);

@@ -5,7 +5,7 @@ import { Fragment, lazy, type ReactNode, useState } from "react";
 import { useReadNotifications } from "@/agent/notifications";
 import { CallControls } from "@/calls";
 import { CobrowseButton } from "@/calls/cobrowse/CobrowseButton";
-import { accessTo } from "@/conversation/access";
+import { accessTo, isInternal } from "@/conversation/access";
 import { CallBadge } from "@/conversation/CallBadge";
 import { loadFollowing } from "@/conversation/following";
 import { attempt, updateWithUndo } from "@/conversation/operations";
@@ -168,7 +168,7 @@ export function Header({ conversation, isActive, start, end }: HeaderProps) {
           {subject ?? channelLabel(channel)}
         </button>
         {!isPrinting && <Viewers conversationId={conversation.conversation} />}
-        {live && conversation.status === "open" && !conversation.customer_present && (
+        {live && conversation.status === "open" && !conversation.customer_present && !isInternal(conversation) && (
           <Badge>{t("conversation.customerAway")}</Badge>
         )}
         <CallBadge conversation={conversation} />

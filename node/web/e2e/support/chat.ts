@@ -110,6 +110,7 @@ export class CustomerChat {
   async end() {
     await this.page.locator("#menu").click();
     await this.page.locator("#end").click();
+    await this.page.locator("#end-form .primary").click();
   }
 
   async rate(stars: number, comment = "") {

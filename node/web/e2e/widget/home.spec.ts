@@ -1,4 +1,4 @@
-import { test as base, expect } from "../support";
+import { test as base, expect, type Schemas } from "../support";
 import { CustomerChat, checkPage, shopPage } from "../support/chat";
 import { save } from "../support/settings";
 
@@ -28,7 +28,9 @@ test("the home screen leads with search and conversations, and keeps the form fo
   await chat.launcher.click();
   await chat.shows(/We're online\s+We typically reply in under a minute/, "#contact");
   await expect(chat.firstMessage).toHaveCount(0);
+  await chat.shows(/Help articles\s+Returning an item/, "#articles");
   await search.fill("return an item");
+  await chat.shows("Suggested articles", "#articles");
   await page.locator("#articles summary").click();
   await chat.shows("within 30 days");
   await expect(chat.newChat).toBeInViewport({ ratio: 1 });
@@ -131,4 +133,61 @@ test("a reply stays unread if the code that shows it cannot be downloaded", asyn
   await page.reload();
   await chat.shows("Hello to you.", "#entries");
   await expect(page).toHaveTitle("Shop");
+});
+
+test.describe("a customer with several chats", () => {
+  test.use({ tenantExtra: `widget = [{ name = "shop", fields = [{ name = "email", type = "email" }] }]` });
+
+  test("is remembered, follows a merge and sees a split at once", async ({ chat, page, mia, sue }) => {
+    const email = page.locator('#start-form [name="email"]');
+    const back = page.getByRole("button", { name: "Back" });
+    await chat.launcher.click();
+    await chat.openForm();
+    await email.fill("mara@example.org");
+    await chat.start("My cup is chipped.");
+    const first = await mia.accept();
+    await mia.send(first, "Sorry about that.");
+    await chat.shows("Sorry about that.", "#entries");
+
+    await back.click();
+    await chat.openForm();
+    await expect(email).toHaveValue("mara@example.org");
+    await chat.start("And the lid.");
+    await chat.shows("And the lid.", "#entries");
+    const { conversations } = await sue.get<Schemas["ConversationPage"]>("/v1/conversations");
+    const source = conversations.find(({ conversation }) => conversation !== first)?.conversation;
+    await sue.post(`/v1/conversations/${first}/merge`, { source });
+    await chat.shows("We merged your other chat into this one.");
+    await chat.shows("Sorry about that.", "#entries");
+
+    const { id } = await mia.post<{ id: string }>(`/v1/conversations/${first}/entries/1/split`, {});
+    await expect.poll(async () => (await mia.conversation(id)).customer_present).toBe(true);
+    await mia.send(id, "A new cup is on its way.");
+    await page.getByRole("button", { name: "New reply in another chat" }).click();
+    await chat.shows("A new cup is on its way.", "#entries");
+    await back.click();
+    await chat.shows("Merged", "#history");
+  });
+});
+
+test.describe("a widget whose chats go to a queue of their own", () => {
+  test.use({
+    tenantExtra: `
+      widget = [{ name = "shop" }]
+      queue = [{ name = "Website" }]
+      rule = [{ name = "Website", when = "attributes.chat_widget == 'shop'", queues = ["Website"] }]`,
+  });
+
+  test("shows the availability and the team of that queue", async ({ workspace, page, serve, mia }) => {
+    await mia.patch("/v1/me/profile", { display_name: "Mia" });
+    await mia.goOnline();
+    const chat = await CustomerChat.visit(page, await serve(() => shopPage(workspace)));
+    const routed = page.waitForResponse(
+      (response) => response.url().includes("/v1/availability?") && response.request().method() === "GET",
+    );
+    await chat.launcher.click();
+    expect((await (await routed).json()).staffed).toBe(false);
+    await chat.shows("We're away", "#contact");
+    await expect(page.locator(".team")).toHaveCount(0);
+  });
 });

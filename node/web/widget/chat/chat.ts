@@ -16,7 +16,7 @@ import {
   type TranscriptEntry,
   writeStored,
 } from "@kaiwa/sdk";
-import type { ChatContext, MessengerOptions, Settings } from "../context";
+import type { Attributes, ChatContext, MessengerOptions, Settings } from "../context";
 import { h } from "../dom";
 import { errorText, t } from "../i18n";
 import { parts, report } from "../parts";
@@ -119,6 +119,13 @@ export class Chat implements ChatContext {
     return Boolean(claimsOf(this.#tokens.token)?.attributes?.email);
   }
 
+  /** Names the widget to routing rules and file limits, unless a token that the site has signed does. */
+  get widgetAttribute(): Attributes {
+    const widget = this.#messenger.options.widget?.split("/")[1];
+    const isSigned = claimsOf(this.#tokens.token)?.attributes?.chat_widget;
+    return widget && !isSigned ? { chat_widget: decodeURIComponent(widget) } : {};
+  }
+
   get settings() {
     return this.#messenger.settings;
   }
@@ -215,10 +222,7 @@ export class Chat implements ChatContext {
   start(attributes: Schemas["ClientFrameStart"]["attributes"]): void {
     if (this.isStarting) return;
     const text = this.#messenger.draft.text.trim();
-    // The server applies the file limits of this widget. A token that the site has signed can name it instead.
-    const widget = this.#messenger.options.widget?.split("/")[1];
-    if (widget && !claimsOf(this.#tokens.token)?.attributes?.chat_widget)
-      attributes = { ...attributes, chat_widget: decodeURIComponent(widget) };
+    attributes = { ...attributes, ...this.widgetAttribute };
     // `#settled` handles the result, because it may arrive after a reload.
     this.connection.command({ type: "start", attributes, message: text ? { text } : undefined }).catch(() => {});
     this.changed.emit();

@@ -17,6 +17,13 @@ export class History {
     this.#onChange = onChange;
   }
 
+  /** Returns the name or address that the customer gave last. The browser stores neither. */
+  latest(field: string): string | undefined {
+    return field === "name" || field === "email"
+      ? (this.items.find((item) => item[field])?.[field] ?? undefined)
+      : undefined;
+  }
+
   /** Appends the page at `cursor`, or starts over without one. A failure becomes `error`. */
   async load(cursor?: Page["next_cursor"]): Promise<void> {
     const request = ++this.#latestRequest;

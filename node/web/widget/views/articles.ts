@@ -1,4 +1,4 @@
-import type { Schemas } from "@kaiwa/sdk";
+import type { RestClient, Schemas } from "@kaiwa/sdk";
 import { ChevronDown, Search } from "lucide";
 import type { Attributes } from "../context";
 import { addStyles, h, icon, memo, setChildren } from "../dom";
@@ -7,7 +7,7 @@ import type { Messenger } from "../messenger";
 import { report } from "../parts";
 import css from "../styles/articles.css?inline";
 
-type Article = Schemas["ArticleHit"];
+type Article = Schemas["FeaturedArticle"];
 
 const DEBOUNCE_MS = 400;
 /** "Hello" is not a question. */
@@ -15,7 +15,7 @@ const GREETING_LENGTH_MAX = 5;
 /** A longer question is left out rather than cut, because redaction would miss half a card number. */
 const QUESTION_LENGTH_MAX = 300;
 
-/** Searches help articles. Below the form that starts a chat, it suggests some for the message that is being typed. */
+/** Lists and searches help articles. Below the form that starts a chat, it suggests some for the draft. */
 export function articlesView(messenger: Messenger, signal: AbortSignal) {
   addStyles(messenger.root, css);
   const field = h("input", {
@@ -29,6 +29,10 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
   const label = h("label", { className: "search" }, icon(Search), field);
   const element = h("section", { id: "articles", className: "card" }, label, results);
   const heading = h("h3", {}, t("articles.heading"));
+  const browse = h("h3", {}, t("articles.browse"));
+  const featured = memo((http: RestClient) =>
+    http.json<Schemas["FeaturedArticles"]>("GET", `/v1/articles/featured?language=${language}`).catch(report),
+  );
   const questions = () => [messenger.isWriting ? messenger.draft.text.trim() : "", field.value.trim()];
   const question = () => questions().find(Boolean) ?? "";
   // An article stays expanded while the customer types, and gets only one vote.
@@ -41,7 +45,7 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
       const onclick = () => {
         messenger.chat?.http.json("POST", "/v1/articles/votes", { article: name, helpful }).catch(report);
         if (helpful) unanswered.clear();
-        else unanswered.add(question());
+        else if (question()) unanswered.add(question());
         vote.replaceChildren(t(helpful ? "articles.helpful" : "articles.unhelpful"));
         vote.focus();
       };
@@ -78,10 +82,13 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
   }
 
   async function search(text: string) {
-    const http = text && !signal.aborted ? messenger.chat?.http : undefined;
+    const http = signal.aborted ? undefined : messenger.chat?.http;
     const body = { text, language: language.replace(/-.*/, "") };
     let notice = t("articles.none");
-    const result = await http?.json<{ articles: Article[] }>("POST", "/v1/articles/search", body).catch((error) => {
+    const request = text
+      ? http?.json<{ articles: Article[] }>("POST", "/v1/articles/search", body)
+      : http && featured(http);
+    const result = await request?.catch((error) => {
       notice = errorText(error);
       return report(error);
     });
@@ -92,7 +99,7 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
     const isEmpty = !articles.length && Boolean(http && field.value.trim());
     setChildren(
       results,
-      articles.length > 0 && heading,
+      articles.length > 0 && (text ? heading : browse),
       isEmpty && h("p", { className: "muted" }, notice),
       ...articles.map(({ name }) => rendered.get(name)),
     );
@@ -101,7 +108,7 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
 
   const searchSoon = memo((text: string, _chat: unknown) => {
     clearTimeout(timer);
-    timer = window.setTimeout(search, DEBOUNCE_MS, text);
+    timer = window.setTimeout(search, text ? DEBOUNCE_MS : 0, text);
   });
 
   function update(): void {

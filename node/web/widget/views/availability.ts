@@ -43,7 +43,7 @@ export function availabilityView(messenger: Messenger, attributes: () => Attribu
     if (chat?.connection.status !== "connected") return;
     const now = performance.now();
     requestedAt = now;
-    const query = new URLSearchParams({ attributes: JSON.stringify(attributes()) });
+    const query = new URLSearchParams({ attributes: JSON.stringify({ ...attributes(), ...chat.widgetAttribute }) });
     const result = await chat.http.json<Availability>("GET", `/v1/availability?${query}`).catch(report);
     if (requestedAt === now) routed = result;
     messenger.update();

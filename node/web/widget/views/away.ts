@@ -4,7 +4,7 @@ import { t } from "../i18n";
 import type { Messenger } from "../messenger";
 import css from "../styles/away.css?inline";
 import { describeAvailability } from "./availability";
-import { requestForm } from "./forms";
+import { knownAddress, requestForm } from "./forms";
 
 /** Tells a waiting customer that nobody is available and how the reply will reach them, or asks for an address. */
 export function awayView(messenger: Messenger, chat: Chat, id: string) {
@@ -39,6 +39,8 @@ export function awayView(messenger: Messenger, chat: Chat, id: string) {
   function update() {
     const signed = attribute("token.email");
     const address = isChanging ? undefined : (signed ?? attribute("email"));
+    // The default shows only until the customer edits the field.
+    input.defaultValue = knownAddress(chat, id);
     const availability = messenger.settings?.availability;
     // The widget's availability can be a minute old, and adds only the opening time.
     const isClosed = availability && !availability.open;

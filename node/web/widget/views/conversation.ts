@@ -1,5 +1,5 @@
 import type { Conversation } from "@kaiwa/sdk";
-import { ChevronLeft, CircleX, Clock, Download, type IconNode, Mail, Phone, UserRound, X } from "lucide";
+import { ChevronLeft, CircleX, Clock, Download, type IconNode, Mail, MessageCircle, Phone, UserRound, X } from "lucide";
 import type { Chat } from "../chat/chat";
 import { addStyles, h, icon, iconButton, memo, setChildren, setText } from "../dom";
 import { formatMoment, formatWait } from "../format";
@@ -23,6 +23,8 @@ const loadCards = async () => {
 
 const chip = (id: string, shapes: IconNode, label: string, onclick: () => void) =>
   h("button", { id, className: "chip", onclick }, icon(shapes), label);
+
+const summaryOf = (chat: Chat, id: string) => chat.history.items.find(({ conversation }) => conversation === id);
 
 function subtitleOf(messenger: Messenger, state: Conversation | undefined): string {
   if (!state) return t("status.connecting");
@@ -61,11 +63,12 @@ function footerView(messenger: Messenger, chat: Chat, id: string) {
       setText(position, place.position > 1 ? t("status.position", { position: place.position }) : t("status.next"));
       setText(wait, formatWait(place));
     }
-    const isDue = state?.phase === "closed" && chat.entries(id).some(({ content }) => content.kind.endsWith("joined"));
+    const hasEnded = state?.phase === "closed" && !summaryOf(chat, id)?.merged_into;
+    const isDue = hasEnded && chat.entries(id).some(({ content }) => content.kind.endsWith("joined"));
     setChildren(
       element,
       isAway ? away?.element : place && queue,
-      isDue && (state.rating ? thanks : rating),
+      isDue && (state?.rating ? thanks : rating),
       surveyFor(isDue),
     );
   }
@@ -90,7 +93,8 @@ export function conversationScreen(messenger: Messenger, chat: Chat, id: string,
       messenger.update();
     });
     update();
-    prompt.querySelector("input")?.focus();
+    prompt.querySelector<HTMLElement>("input, button")?.focus();
+    prompt.querySelector("input")?.select();
   }
 
   const language = languageItem(messenger, signal);
@@ -117,7 +121,12 @@ export function conversationScreen(messenger: Messenger, chat: Chat, id: string,
       },
       language,
       messenger.soundItem?.(),
-      !isClosed() && { id: "end", icon: CircleX, label: t("chat.end"), run: () => chat.act("close") },
+      !isClosed() && {
+        id: "end",
+        icon: CircleX,
+        label: t("chat.end"),
+        run: () => withCards(({ endForm }) => ask(endForm)),
+      },
     ]),
     options.close && iconButton(X, t("launcher.close"), { id: "minimize", onclick: options.close }),
   );
@@ -137,12 +146,33 @@ export function conversationScreen(messenger: Messenger, chat: Chat, id: string,
     h("button", { id: "reopen", className: "button", onclick: () => chat.act("reopen") }, t("chat.reopen")),
     h("button", { id: "again", className: "button", onclick: startNew }, t("chat.new")),
   );
+  const mergedInto = () => (isClosed() && summaryOf(chat, id)?.merged_into) || undefined;
+  function followMerge() {
+    chat.select(mergedInto());
+    messenger.notify(t("chat.merged"));
+  }
+  const merged = h(
+    "div",
+    { id: "closed", className: "actions" },
+    h("button", { className: "button primary", onclick: followMerge }, t("chat.toMerged")),
+  );
+  // Only the history tells a merge from an end, because the target may be another customer's.
+  const checkMerge = memo((hasEnded: boolean, hasBeenOpen: boolean) => {
+    const summary = summaryOf(chat, id);
+    if (hasEnded ? hasBeenOpen || !summary : hasBeenOpen && summary?.merged_into) void chat.history.load();
+  });
+  let wasOpen = false;
+  const otherUnread = () => [...chat.conversations.keys()].find((other) => other !== id && chat.unreadIn(other).length);
+  const elsewhere = chip("elsewhere", MessageCircle, t("chat.elsewhere"), () => chat.select(otherUnread()));
   const element = h("div", { id: "conversation" });
 
   function update() {
     const state = chat.conversations.get(id);
     const canCallBack = messenger.features?.callbacks && state?.phase === "waiting" && !state.callback;
-    if (prompt?.id === "callback" && !canCallBack) prompt = undefined;
+    if ((prompt?.id === "callback" && !canCallBack) || (prompt?.id === "end-form" && isClosed())) prompt = undefined;
+    wasOpen ||= Boolean(state) && !isClosed();
+    checkMerge(isClosed(), wasOpen);
+    if (wasOpen && mergedInto()) return followMerge();
     author.show(state?.agent ? chat.authors.agent(state.agent) : { name: messenger.title, kind: "brand" });
     setText(subtitle, subtitleOf(messenger, state));
     setChildren(
@@ -150,6 +180,7 @@ export function conversationScreen(messenger: Messenger, chat: Chat, id: string,
       !isClosed() && state?.with_bot && human,
       state?.phase === "scheduled" && rejoin,
       canCallBack && callback,
+      Boolean(otherUnread()) && elsewhere,
     );
     // A draft stays visible after the end. Sending it reopens the conversation.
     const canWrite = !isClosed() || Boolean(draft.text || draft.attachments.length);
@@ -159,7 +190,7 @@ export function conversationScreen(messenger: Messenger, chat: Chat, id: string,
       prompt ?? shortcuts,
       chat.slots.aboveComposer,
       canWrite && composer.element,
-      isClosed() && ended,
+      isClosed() && (mergedInto() ? merged : ended),
     );
     footer.update(state);
     composer.update?.();

@@ -33,32 +33,58 @@ export function requestForm(id: string, input: HTMLElement, submit: () => Promis
   return element;
 }
 
-interface Prompt {
-  id: string;
-  type: "tel" | "email";
-  label: string;
-  action: string;
-  submit(value: string): Promise<unknown>;
+/** Returns the customer's email address from this conversation or an earlier one, or an empty string. */
+export function knownAddress(chat: Chat, conversation: string): string {
+  const attributes = chat.conversations.get(conversation)?.attributes;
+  return String(attributes?.["token.email"] ?? attributes?.email ?? chat.history.latest("email") ?? "");
 }
 
-/** Asks for one value. Calls `close` when it was accepted or the customer cancels. */
-function promptForm({ id, type, label, action, submit }: Prompt, close: () => void) {
-  const input = h("input", { type, autocomplete: type, required: true, maxLength: 200, dir: "ltr" });
+/** Adds a form's buttons. Cancel and Escape call `close`. */
+function dismissible(element: HTMLElement, action: string, close: () => void): HTMLElement {
   const cancel = h("button", { type: "button", className: "button", onclick: close }, t("common.cancel"));
-  const element = requestForm(
-    id,
-    input,
-    // Japanese input methods produce full-width digits.
-    () => submit(input.value.normalize("NFKC").trim()).then(close),
-    h("label", { className: "field" }, label, input),
-    h("div", { className: "actions" }, cancel, h("button", { className: "button primary" }, action)),
-  );
+  element.append(h("div", { className: "actions" }, cancel, h("button", { className: "button primary" }, action)));
   element.onkeydown = (event) => {
     if (event.key !== "Escape" || isComposing(event)) return;
     event.preventDefault();
     close();
   };
   return element;
+}
+
+export function endForm(chat: Chat, _conversation: string, close: () => void) {
+  const end = () => {
+    chat.act("close");
+    close();
+  };
+  const question = t("chat.endQuestion");
+  const element = form(
+    { id: "end-form", className: "card stack", "aria-label": question },
+    end,
+    h("strong", {}, question),
+  );
+  return dismissible(element, t("chat.end"), close);
+}
+
+interface Prompt {
+  id: string;
+  type: "tel" | "email";
+  label: string;
+  action: string;
+  value?: string;
+  submit(value: string): Promise<unknown>;
+}
+
+/** Asks for one value. Calls `close` when it was accepted or the customer cancels. */
+function promptForm({ id, type, label, action, value = "", submit }: Prompt, close: () => void) {
+  const input = h("input", { type, value, autocomplete: type, required: true, maxLength: 200, dir: "ltr" });
+  const element = requestForm(
+    id,
+    input,
+    // Japanese input methods produce full-width digits.
+    () => submit(input.value.normalize("NFKC").trim()).then(close),
+    h("label", { className: "field" }, label, input),
+  );
+  return dismissible(element, action, close);
 }
 
 export function callbackForm(chat: Chat, conversation: string, close: () => void) {
@@ -76,8 +102,9 @@ export function emailTranscriptForm(chat: Chat, conversation: string, close: () 
     await chat.http.json("POST", `/v1/conversations/${conversation}/transcript`, { address, ...transcriptOptions() });
     chat.notify(t("transcript.sent", { address }));
   }
+  const value = knownAddress(chat, conversation);
   return promptForm(
-    { id: "email-form", type: "email", label: t("transcript.address"), action: t("transcript.email"), submit },
+    { id: "email-form", type: "email", value, label: t("transcript.address"), action: t("transcript.email"), submit },
     close,
   );
 }

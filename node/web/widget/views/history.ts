@@ -24,7 +24,12 @@ function rowView(messenger: Messenger, chat: Chat, summary: Summary): View {
         "span",
         {},
         author.byline,
-        h("small", { className: "muted" }, summary.closed && `${t("status.ended")} · `, when),
+        h(
+          "small",
+          { className: "muted" },
+          summary.closed && `${t(summary.merged_into ? "status.merged" : "status.ended")} · `,
+          when,
+        ),
       ),
       h("span", {}, h("bdi", { className: "muted truncate" }, text), dot),
     ),

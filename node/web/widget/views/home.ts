@@ -12,7 +12,13 @@ import { draftInput, emojiButton } from "./input";
 import { teamView } from "./team";
 import type { Screen } from "./view";
 
-function fieldView({ draft, settings }: Messenger, field: Schemas["WidgetField"]) {
+/** Returns what the customer has entered in a field, or else gave in an earlier chat. The site's own value wins over that. */
+function answerOf({ draft, chat, options }: Messenger, name: string): string {
+  return draft.answers[name] ?? ((!options.attributes?.()[name] && chat?.history.latest(name)) || "");
+}
+
+function fieldView(messenger: Messenger, field: Schemas["WidgetField"]) {
+  const { draft, settings } = messenger;
   const { name, label, required, type = "text", choices = [] } = field;
   const autocomplete = type === "email" || type === "tel" ? type : undefined;
   const input = choices.length
@@ -31,17 +37,18 @@ function fieldView({ draft, settings }: Messenger, field: Schemas["WidgetField"]
       input,
     ),
     update() {
-      const value = draft.answers[name] ?? "";
+      const value = answerOf(messenger, name);
       if (input.value !== value) input.value = value;
     },
   };
 }
 
-function attributesOf({ draft, settings, options }: Messenger): Attributes {
+function attributesOf(messenger: Messenger): Attributes {
+  const { settings, options } = messenger;
   const attributes: Attributes = { ...languageAttributes(), ...options.attributes?.() };
   if (chosenLanguage) Object.assign(attributes, languageAttributes());
   for (const { name, type } of settings?.widget.fields ?? []) {
-    const answer = draft.answers[name];
+    const answer = answerOf(messenger, name);
     if (answer) attributes[name] = type === "number" ? Number(answer) : answer;
   }
   return attributes;
@@ -93,7 +100,7 @@ export function homeScreen(messenger: Messenger, signal: AbortSignal): Screen {
     messenger.notify();
     await options.ensureConnected?.();
     isConnecting = false;
-    const address = email.element.isConnected && draft.answers.email?.trim();
+    const address = email.element.isConnected && answerOf(messenger, "email").trim();
     const attributes = { ...attributesOf(messenger), ...(address && { email: address }), ...articles?.attributes() };
     if (!signal.aborted) messenger.chat?.start(attributes);
     messenger.update();

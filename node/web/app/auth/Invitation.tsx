@@ -19,16 +19,14 @@ export function Invitation({
 }) {
   const join: SubmitHandler = (field) => {
     useFlow.setState({ workspace });
-    const entered = field("name").trim();
-    return accept({ token, name: entered === name ? undefined : entered, password: field("password") });
+    return accept({ token, password: field("password") });
   };
   return (
     <AuthCard
       title={t("auth.join", { workspace: workspace_display_name ?? workspace })}
-      description={t("auth.joinHint")}
+      description={t("auth.joinHint", { name })}
     >
       <AuthForm submitLabel={t("auth.createAccount")} onSubmit={join}>
-        <RequiredField label={t("auth.yourName")} name="name" autoComplete="name" maxLength={64} defaultValue={name} />
         <EmailField value={email ?? ""} isReadOnly />
         <NewPasswordField />
       </AuthForm>

@@ -453,7 +453,7 @@ struct InvitationAcceptance {
     password: String,
     /// The person's email address. Required if the invitation has none, and otherwise ignored.
     email: Option<String>,
-    /// The person's name, which is unique in the workspace. Defaults to the one in the invitation.
+    /// The person's name. Ignored if the invitation has an email address.
     #[schema(min_length = 1, max_length = 64)]
     name: Option<String>,
     /// A new name for the workspace. Ignored if the invitation has an email address.
@@ -495,9 +495,9 @@ async fn accept(state: &AppState, request: &Parts, body: &InvitationAcceptance) 
     });
     let hash = hash_new_password(state, (tenant, agent), email.clone(), &body.password).await?;
     let identity = staff_identity(&*state.backend, tenant, agent).await?;
-    // This comes first, so that the link still works if a name is refused.
-    apply_names(state, tenant, agent, body, is_setup).await?;
     if is_setup {
+        // This comes first, so that the link still works if a name is refused.
+        apply_names(state, tenant, agent, body).await?;
         let (time_zone, language) = (body.time_zone.as_deref(), language_of(None, &request.headers));
         Box::pin(defaults::create(state, tenant, agent, time_zone, language)).await?;
     }
@@ -516,16 +516,15 @@ async fn accept(state: &AppState, request: &Parts, body: &InvitationAcceptance) 
     start_session(state, (tenant, agent), &account, SignInMethod::Invitation, request).await
 }
 
-/// Gives the person the name that they entered. The first owner also names the workspace.
+/// Gives the first owner and the workspace the names that the owner entered.
 async fn apply_names(
     state: &AppState,
     tenant: TenantId,
     agent: AgentId,
     body: &InvitationAcceptance,
-    is_setup: bool,
 ) -> Result<(), Problem> {
-    // The link carries the authority of its issuer. An invited person may rename neither an agent nor a tenant.
-    let by = Identity::operator(tenant, if is_setup { "setup" } else { "invitation" });
+    // The operator who issued the link is the one who may rename a tenant.
+    let by = Identity::operator(tenant, "setup");
     if let Some(name) = &body.name {
         let mut settings = AgentSettings::clone(&*settings_of(state, (by.tenant, agent)).await?);
         settings.name.clone_from(name);
@@ -533,7 +532,7 @@ async fn apply_names(
             .submit(&by, RequestKey::own(), Command::PutAgent { agent, settings })
             .await?;
     }
-    if let Some(name) = body.workspace.as_ref().filter(|_| is_setup) {
+    if let Some(name) = &body.workspace {
         if name.len() > NAME_MAX_BYTES {
             let detail = format!("the workspace name must be at most {NAME_MAX_BYTES} bytes long");
             return Err(Problem::invalid("invalid", "/workspace", detail));

@@ -211,20 +211,6 @@ async fn revoked_and_expired_invitations_do_not_work() {
 }
 
 #[tokio::test]
-async fn an_invited_person_chooses_a_name_that_is_free() {
-    let node = node_with(&MailSettings::default()).await;
-    let request = json!({"name": "Sup", "email": "sup@example.org", "send_email": false});
-    let link = invite(&node, request).await.ok();
-    let body = |name: &str| json!({"token": token_in(&link), "password": PASSWORD, "name": name, "workspace": "Mine"});
-    let refused = anonymous(&node, "/v1/invitations/accept", body("aiko")).await;
-    assert_eq!(refused.problem(), (409, "already_exists"));
-    let session = anonymous(&node, "/v1/invitations/accept", body("Sue Park")).await.ok();
-    assert_eq!(session["name"], "Sue Park");
-    let metadata = node.state.backend.metadata();
-    assert!(metadata.tenants.values().all(|tenant| tenant.name != "Mine"));
-}
-
-#[tokio::test]
 async fn a_setup_link_is_issued_only_until_an_owner_has_joined() {
     let node = node_with(&MailSettings::default()).await;
     let request = json!({"name": "Owner", "role": "owner"});

@@ -90,6 +90,8 @@ test("generated fields and the workspace's items are found", async () => {
   const components = {
     Team: { properties: { description: field, zebra_count: field, stripes: { $ref: "Stripes" } } },
     Stripes: { properties: { stripe_width: field } },
+    ChannelAccount: { properties: { email: { $ref: "EmailService" } } },
+    EmailService: { properties: { signature: field } },
   };
   const item = { page: "/settings/queues", name: "Wholesale", href: "/settings/queues/1" };
   const hidden = { page: "/settings/nowhere", name: "Wholesale", href: "/settings/nowhere/1" };
@@ -100,5 +102,7 @@ test("generated fields and the workspace's items are found", async () => {
   }));
   expect(find("zebra")).toMatchObject([{ field: "Zebra count", place: { href: "/settings/teams" } }]);
   expect(find("stripe width")[0]?.field).toBe("Stripe width");
+  const signatures = find("signature").filter(({ field }) => field === "Signature");
+  expect(signatures.map(({ place }) => place.href)).toEqual(["/settings/email", "/settings/channels"]);
   expect(find("wholesale").map((hit) => hit.item)).toEqual([item]);
 });

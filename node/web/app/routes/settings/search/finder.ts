@@ -35,6 +35,8 @@ export type Finder = (query: string, options?: { isStrict?: boolean }) => Hit[];
 const HITS_MAX = 12;
 const HITS_PER_PAGE_MAX = 3;
 const BOOST = { title: 6, synonyms: 4, label: 3, name: 2, about: 1.5, hint: 0.7, page: 0.5, text: 0.2 };
+/** A generated form may repeat a setting that has a page of its own, such as a mailbox's signature. That page is first. */
+const GENERATED_WEIGHT = 0.5;
 
 const textOf = (keys: string[]) => keys.flatMap((key) => (isMessageKey(key) ? t(key) : [])).join("\n");
 
@@ -63,10 +65,10 @@ export async function createFinder(access: Access, loadExtras?: (places: Place[]
   await Promise.all([...used].filter(isLazyArea).map(loadCatalog));
 
   const documents = pages.flatMap(
-    ({ place, fields, text, forms }): (Hit & Partial<Record<keyof typeof BOOST, string>>)[] => {
-      const labels = new Map<string, { hint: string; synonyms?: string }>();
+    ({ place, fields, text, forms }): (Hit & Partial<Record<keyof typeof BOOST, string>> & { weight?: number })[] => {
+      const labels = new Map<string, { hint: string; synonyms?: string; weight?: number }>();
       for (const [label, hint] of forms.flatMap((form) => generatedFields(form, components)))
-        labels.set(label, { hint });
+        labels.set(label, { hint, weight: GENERATED_WEIGHT });
       for (const [key, ...hints] of fields)
         labels.set(textOf([key]), { hint: textOf(hints), synonyms: textOf([`finder.field.${key}`]) });
       const page = `${place.title}\n${place.synonyms}`;
@@ -99,11 +101,11 @@ export async function createFinder(access: Access, loadExtras?: (places: Place[]
     const ranked = results.flatMap(({ id, score }) => {
       const document = documents[id];
       if (!document) return [];
-      const { place, field, item, synonyms = "" } = document;
+      const { place, field, item, synonyms = "", weight = 1 } = document;
       const isExact = [item?.name ?? field ?? place.title, ...synonyms.split(/[,、]/)].some((name) =>
         sameTerms(name, query),
       );
-      return { place, field, item, score: score * (isExact ? 4 : 1) };
+      return { place, field, item, score: score * weight * (isExact ? 4 : 1) };
     });
     ranked.sort((a, b) => b.score - a.score);
     const best = ranked[0]?.score ?? 0;

@@ -223,7 +223,8 @@ test("task 19: a new email checks its recipients, and can be undone", async ({ w
   await ui.submit("Send");
   await page.getByRole("button", { name: "View", exact: true }).click();
   await expect(ui.log).toContainText("Your kettle is ready.");
-  await expect(ui.panel.getByRole("link", { name: "Ito, Kai" })).toBeVisible();
+  const panel = page.getByRole("complementary", { name: "Conversation details" });
+  await expect(panel.getByRole("link", { name: "Ito, Kai" })).toBeVisible();
   const sent = await workspace.mailbox.receive("kai@example.org");
   expect(sent).toMatchObject({ subject: "Your repair", attachments: [{ filename: "invoice.txt" }] });
   expect(addresses(sent.to)).toEqual(["kai@example.org", "lea@example.org"]);

@@ -29,7 +29,7 @@ export function accessTo(conversation: Conversation, { agent: me, permissions, i
   const isOffered =
     phase === "offered" && (conversation.agent === me || Boolean(conversation.also_offered?.includes(me)));
   const canClaim = handles && !assignee && (!live || isOffered || manages || mayPick);
-  function whyLocked() {
+  function whyLocked(): "role" | "ended" | "colleague" | "take" | "routing" {
     if (!handles) return "role";
     if (isResolved) return "ended";
     if (assignee) return "colleague";

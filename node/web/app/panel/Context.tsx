@@ -4,7 +4,7 @@ import { Sparkles } from "lucide-react";
 import { VerificationMark } from "@/contacts/VerificationMark";
 import { customerName } from "@/data";
 import { isMessageKey, locale, t } from "@/i18n";
-import { Badge, Properties, Property, Section, WrappingIdentifier } from "@/ui";
+import { Badge, Identifier, Properties, Property, Section } from "@/ui";
 import { attributeLabel, claimsIdentity, isWebUrl, type VisibleAttribute, visibleAttributes } from "./attributes";
 import styles from "./Panel.module.css";
 
@@ -24,7 +24,7 @@ function Value({ attribute: { key, name, value } }: { attribute: VisibleAttribut
   if (key === "staff.handoff_reason" && isMessageKey(reason)) return t(reason);
   const status = `dialer.status.${text}`;
   if (name === "dial_status" && isMessageKey(status)) return t(status);
-  if (!isWebUrl(text)) return <WrappingIdentifier wraps>{text}</WrappingIdentifier>;
+  if (!isWebUrl(text)) return <Identifier wraps>{text}</Identifier>;
   return (
     <a href={text} title={text} target="_blank" rel="noreferrer" className={styles.clamp}>
       {text.replace(/^https?:\/\//i, "")}

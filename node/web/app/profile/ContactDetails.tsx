@@ -8,7 +8,7 @@ import { VerificationMark } from "@/contacts/VerificationMark";
 import { useDirectory } from "@/data";
 import { t } from "@/i18n";
 import { CallButton } from "@/outbound/lazy";
-import { ChannelIcon, CopyButton, channelLabel, Properties, Property, WrappingIdentifier } from "@/ui";
+import { ChannelIcon, CopyButton, channelLabel, Identifier, Properties, Property } from "@/ui";
 
 /** A contact's addresses, company, fields and notes. Empty values are left out. */
 export function ContactDetails({ contact }: { contact: Contact }) {
@@ -29,7 +29,7 @@ export function ContactDetails({ contact }: { contact: Contact }) {
             </span>
             <span className={styles.value}>
               <bdi>
-                <WrappingIdentifier>{address}</WrappingIdentifier>
+                <Identifier wraps>{address}</Identifier>
               </bdi>
               <VerificationMark verification={verification} />
             </span>

@@ -8,33 +8,21 @@ const PhoneNumber = lazy(async () => {
 
 interface IdentifierProps {
   children: string;
-  /** Breaks an email address that does not fit before its `@`, instead of at an arbitrary letter. */
+  /** Breaks an email address that does not fit before its `@` or a dot, instead of at an arbitrary letter. */
   wraps?: boolean;
 }
 
 /** A name or an address. If it is a phone number in E.164 format, its digits are grouped as in its country. */
 export function Identifier({ children: text, wraps }: IdentifierProps) {
-  const domainAt = text.lastIndexOf("@");
-  if (wraps && domainAt > 0)
-    return (
-      <span>
-        {text.slice(0, domainAt)}
-        <wbr />
-        {text.slice(domainAt)}
-      </span>
-    );
+  if (wraps && /^\S+@\S+$/.test(text)) {
+    const opportunity = <wbr />;
+    const parts = text.split(/(?=[@.])/).flatMap((part) => [opportunity, part]);
+    return createElement("span", null, ...parts.slice(1));
+  }
   if (!/^\+\d{7,15}$/.test(text)) return text;
   return (
     <Suspense fallback={text}>
       <PhoneNumber number={text} />
     </Suspense>
   );
-}
-
-/** An `Identifier` for a narrow column. An email address wraps before its `@` or a dot, and not within a word. */
-export function WrappingIdentifier({ children: text }: { children: string }) {
-  if (!/^\S+@\S+$/.test(text)) return <Identifier>{text}</Identifier>;
-  const opportunity = <wbr />;
-  const parts = text.split(/(?=[@.])/).flatMap((part) => [opportunity, part]);
-  return createElement("span", null, ...parts.slice(1));
 }

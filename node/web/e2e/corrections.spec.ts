@@ -118,7 +118,7 @@ test("an agent edits and unsends a chat message, and an auditor reads the histor
   await ui.choose("4711", "Unsend");
   await checkScreen(ui.page, "unsend");
   await ui.submit("Unsend");
-  await expect(chat.transcript.locator(".event", { hasText: "Message deleted" })).toBeVisible();
+  await expect(chat.transcript.locator(".theirs", { hasText: "Message deleted" })).toBeVisible();
   await expect(ui.message("Message deleted")).toBeVisible();
   await expect(ui.rows).toContainText("Tuesday");
   for (const shown of [chat.transcript, ui.log]) await expect(shown).not.toContainText(/4711|redacted/);

@@ -28,6 +28,8 @@ export interface MessengerOptions {
   open?(): void;
   /** Handles the close button. Without it, the header has none. */
   close?(): void;
+  /** Switches between the normal and the expanded window. Without it, the window has one size. */
+  resize?(): void;
   /** Whether replies count as read. The default is whether the page has the focus, which a WebView often lacks. */
   isViewed?: boolean;
   /** Replaces the download of a transcript. */

@@ -123,6 +123,7 @@ export class Messenger {
   goHome(isWriting: boolean): void {
     this.chat?.select();
     this.isWriting = isWriting;
+    this.draft.refusal = "";
     this.focus();
   }
 

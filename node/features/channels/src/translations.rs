@@ -110,6 +110,7 @@ impl Collector<'_> {
             &widget.title,
             &widget.greeting,
             &widget.away_message,
+            &widget.notice,
             &widget.launcher_text,
         ] {
             self.by_language(texts);

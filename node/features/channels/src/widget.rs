@@ -204,6 +204,7 @@ fn add_translations(widget: &mut Widget, translations: &Translations) {
         &mut widget.title,
         &mut widget.greeting,
         &mut widget.away_message,
+        &mut widget.notice,
         &mut widget.launcher_text,
     ];
     let labels = widget.fields.iter_mut().map(|field| &mut field.label);

@@ -88,10 +88,10 @@ test("an administrator limits attachments, and the widget says why it refuses on
     await (await chooser).setFiles({ name, mimeType: "text/plain", buffer: Buffer.alloc(bytes, "x") });
   }
   await choose("setup.exe", 10);
-  await chat.shows("setup.exe can't be sent. Accepted file types: .png, .txt", "#panel");
+  await chat.shows("setup.exe can't be sent. Accepted file types: .png, .txt", "#compose .error");
   await checkPage(page, "widget-file-refused");
   await choose("log.txt", 2 ** 20 + 1);
-  await chat.shows("log.txt is too large. The limit is 1 MB.", "#panel");
+  await chat.shows("log.txt is too large. The limit is 1 MB.", "#compose .error");
   await expect(page.locator("#attachments li")).toHaveCount(0);
 
   await choose("fake.png", 10);

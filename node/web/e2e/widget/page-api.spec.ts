@@ -226,7 +226,7 @@ test("invalid attributes and an empty file do not prevent a chat", async ({ work
   await chat.openForm();
   const [chooser] = await Promise.all([page.waitForEvent("filechooser"), page.locator("#file").click()]);
   await chooser.setFiles({ name: "notes.txt", mimeType: "text/plain", buffer: Buffer.alloc(0) });
-  await chat.shows("notes.txt is empty", "#banner");
+  await chat.shows("notes.txt is empty", "#file-error");
   await expect(page.locator("#attachments")).toBeEmpty();
   await chat.start("Hello");
   const { attributes = {} } = await mia.conversation(await mia.accept());

@@ -2,6 +2,8 @@ import type { Party, RestClient, Schemas } from "@kaiwa/sdk";
 import { t } from "../i18n";
 
 const RETRY_MS = 30_000;
+/** The shortest time between two requests for a profile that has loaded. */
+const REFRESH_MS = 10_000;
 
 /** How a sender appears to the customer. */
 export interface Author {
@@ -26,8 +28,12 @@ export class Authors {
   readonly profiles = new Map<string, Schemas["AgentProfile"] | undefined>();
   readonly #http: RestClient;
   readonly #onChange: () => void;
+  readonly #signal: AbortSignal;
+  /** When each profile was loaded. A profile is absent while it is being refreshed. */
+  readonly #loadedAt = new Map<string, number>();
 
-  constructor(http: RestClient, onChange: () => void) {
+  constructor(http: RestClient, signal: AbortSignal, onChange: () => void) {
+    this.#signal = signal;
     this.#http = http;
     this.#onChange = onChange;
   }
@@ -44,13 +50,22 @@ export class Authors {
     return authorOf(this.profiles.get(id ?? ""));
   }
 
+  /** Loads a profile again, because the agent may have changed their name or photo. */
+  refresh(id: string): void {
+    const loadedAt = this.#loadedAt.get(id);
+    if (loadedAt === undefined) return;
+    this.#loadedAt.delete(id);
+    setTimeout(() => this.#signal.aborted || this.#load(id), loadedAt + REFRESH_MS - performance.now());
+  }
+
   async #load(id: string): Promise<void> {
-    this.profiles.set(id, undefined);
+    this.profiles.set(id, this.profiles.get(id));
     try {
       this.profiles.set(id, await this.#http.json("GET", `/v1/agents/${id}/profile`));
       this.#onChange();
     } catch {
-      setTimeout(() => this.profiles.delete(id), RETRY_MS);
+      if (!this.profiles.get(id)) setTimeout(() => this.profiles.delete(id), RETRY_MS);
     }
+    if (this.profiles.get(id)) this.#loadedAt.set(id, performance.now());
   }
 }

@@ -85,7 +85,7 @@ export class Chat implements ChatContext {
     this.root = messenger.root;
     this.storageKey = storageKey;
     this.http = new RestClient(nodes, tokens);
-    this.authors = new Authors(this.http, emit);
+    this.authors = new Authors(this.http, this.signal, emit);
     this.history = new History(this.http, emit);
     this.connection = new Connection({
       nodes,
@@ -273,6 +273,8 @@ export class Chat implements ChatContext {
       }
       case "entry":
         if (frame.conversation === this.current && isReply(frame)) this.typing = undefined;
+        if (frame.content.kind === "message" && frame.content.author.role === "agent")
+          this.authors.refresh(frame.content.author.agent);
         break;
       case "waiting":
         this.positions.set(frame.conversation, frame);

@@ -24,6 +24,8 @@ export class Draft {
   /** The answers of the pre-chat form, by field name. */
   answers: Record<string, string> = {};
   attachments: Attachment[] = [];
+  /** Why the files chosen last were not staged. Writing or sending clears it. */
+  refusal = "";
   readonly #visitorKey: string;
   readonly #signedKey: string;
   readonly #onChange: () => void;
@@ -61,6 +63,7 @@ export class Draft {
   }
 
   update(change: Partial<Pick<Draft, "text" | "answers" | "attachments">>): void {
+    if (change.text !== undefined) this.refusal = "";
     const { text, answers, attachments } = Object.assign(this, change);
     writeStored(this.#key, { text, answers, lostFiles: attachments.map(({ file }) => file.name) });
     this.#onChange();
@@ -83,12 +86,14 @@ export class Draft {
     this.update({ text: "", answers: {} });
   }
 
-  stage(files: Iterable<File>): Attachment[] {
+  /** Stages the files that are not empty. `refusals` explain those that the caller has left out. */
+  stage(files: Iterable<File>, refusals: string[] = []): Attachment[] {
     const added: Attachment[] = [];
     for (const file of files) {
       if (file.size) added.push({ file, removal: new AbortController() });
-      else this.#notify(t("composer.empty", { name: file.name }));
+      else refusals.push(t("composer.empty", { name: file.name }));
     }
+    this.refusal = refusals.join(" ");
     this.update({ attachments: [...this.attachments, ...added] });
     return added;
   }

@@ -7,6 +7,8 @@ interface Visitor {
   /** The time of the last page view, in Unix milliseconds. */
   lastMs?: number;
   wasInvited?: boolean;
+  /** Whether the visitor has chosen the larger window. */
+  isExpanded?: boolean;
   /** When the site last signed a customer out, in Unix milliseconds. */
   signedOutMs?: number;
 }

@@ -61,6 +61,10 @@ export class Widget {
         ensureConnected: () => this.#connect(),
         open: () => this.setOpen(true),
         close: () => this.setOpen(false),
+        resize: () => {
+          this.store.update({ isExpanded: !this.store.read().isExpanded });
+          this.messenger.update();
+        },
       },
       panelView,
     );
@@ -300,6 +304,7 @@ export class Widget {
       location.href.startsWith(this.messenger.url("/try#"));
     const isOffered = (isOnDuty && isMeant) || this.store.read().isActive;
     host.hidden = !isOpen && (this.#isHidden || !isOffered);
+    host.classList.toggle("expanded", Boolean(this.store.read().isExpanded));
     this.#launcher.update(this.#pageDirection);
   }
 }

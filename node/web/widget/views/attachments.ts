@@ -21,15 +21,15 @@ function stageAccepted(messenger: Messenger, files: Iterable<File>): void {
   const { mib, types } = limitsOf(messenger);
   const refusals: string[] = [];
   const accepted = [...files].filter(({ name, size }) => {
-    if (types.length && !types.some((type) => name.toLowerCase().endsWith(type)))
+    if (!mib) refusals[0] = t("error.file_type_not_allowed");
+    else if (types.length && !types.some((type) => name.toLowerCase().endsWith(type)))
       refusals.push(t("composer.wrongType", { name, types: types.join(", ") }));
     else if (size > mib << 20) refusals.push(t("composer.tooLarge", { name, size: formatSize(mib * 1e6) }));
     else return true;
     return false;
   });
-  messenger.notify(refusals.join(" ") || undefined);
-  if (accepted.length) messenger.isWriting = true;
-  messenger.draft.stage(accepted);
+  messenger.isWriting = true;
+  messenger.draft.stage(accepted, refusals);
 }
 
 /** Stages the files that are dropped on `area` or pasted into it. */
@@ -39,8 +39,7 @@ export function acceptFiles(messenger: Messenger, area: HTMLElement): void {
     if (!data?.files.length) return;
     event.preventDefault();
     event.stopPropagation();
-    if (limitsOf(messenger).mib) stageAccepted(messenger, data.files);
-    else messenger.notify(t("error.file_type_not_allowed"));
+    stageAccepted(messenger, data.files);
   };
   area.ondragover = (event) => {
     if (!event.dataTransfer?.types.includes("Files")) return;
@@ -87,9 +86,10 @@ function attachmentView({ draft }: Messenger, attachment: Attachment): View {
   };
 }
 
-/** The list of the draft's files, and the button that adds to it. */
+/** The list of the draft's files, the reason for any refused ones, and the button that adds to the list. */
 export function attachmentsView(messenger: Messenger, signal: AbortSignal) {
   const element = h("ul", { id: "attachments" });
+  const refusal = h("p", { id: "file-error", className: "error", "aria-live": "assertive" });
   const picker = h("input", { type: "file", multiple: true });
   picker.onchange = () => {
     stageAccepted(messenger, picker.files ?? []);
@@ -103,10 +103,12 @@ export function attachmentsView(messenger: Messenger, signal: AbortSignal) {
   const button = iconButton(Paperclip, t("composer.attach"), { id: "file", onclick: () => picker.click() });
   return {
     element,
+    refusal,
     button,
     update() {
       const { mib, types } = limitsOf(messenger);
       button.hidden = !mib;
+      setText(refusal, messenger.draft.refusal);
       picker.accept = types.join();
       setChildren(element, ...rows(messenger.draft.attachments));
     },

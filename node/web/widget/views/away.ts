@@ -3,8 +3,7 @@ import { addStyles, h, setChildren, setText } from "../dom";
 import { t } from "../i18n";
 import type { Messenger } from "../messenger";
 import css from "../styles/away.css?inline";
-import { describeAvailability } from "./availability";
-import { knownAddress, requestForm } from "./forms";
+import { knownAddress, replyPromise, requestForm, saveAddress } from "./forms";
 
 /** Tells a waiting customer that nobody is available and how the reply will reach them, or asks for an address. */
 export function awayView(messenger: Messenger, chat: Chat, id: string) {
@@ -13,7 +12,7 @@ export function awayView(messenger: Messenger, chat: Chat, id: string) {
   const input = h("input", { type: "email", autocomplete: "email", required: true, maxLength: 254, dir: "ltr" });
   let isChanging = false;
   async function save() {
-    await chat.http.json("PUT", `/v1/conversations/${id}/follow-up`, { address: input.value.normalize("NFKC").trim() });
+    await saveAddress(chat, id, input.value.normalize("NFKC").trim());
     isChanging = false;
     messenger.focus();
   }
@@ -32,22 +31,23 @@ export function awayView(messenger: Messenger, chat: Chat, id: string) {
   change.onclick = () => {
     isChanging = true;
     input.value = attribute("email") ?? "";
-    update();
+    draw();
     input.focus();
   };
 
-  function update() {
+  function draw() {
     const signed = attribute("token.email");
     const address = isChanging ? undefined : (signed ?? attribute("email"));
     // The default shows only until the customer edits the field.
     input.defaultValue = knownAddress(chat, id);
-    const availability = messenger.settings?.availability;
-    // The widget's availability can be a minute old, and adds only the opening time.
-    const isClosed = availability && !availability.open;
-    setText(headline, isClosed ? describeAvailability(messenger, availability)[0] : t("availability.away"));
-    const promise = messenger.features?.email_replies ? "away.byEmail" : "away.here";
-    setText(detail, address ? t(promise, { address }) : t("away.ask"));
+    setText(detail, address ? replyPromise(messenger, address) : t("away.ask"));
     setChildren(element, status, address ? !signed && change : form);
+  }
+
+  /** Outside business hours, `offline` says when the team is back. */
+  function update(offline?: string) {
+    setText(headline, offline ?? t("availability.away"));
+    draw();
   }
 
   return { element, update };

@@ -1,4 +1,4 @@
 // The forms and cards of a conversation, which are left out of the first download.
 
 export { awayView } from "./away";
-export { callbackForm, downloadTranscript, emailTranscriptForm, endForm, ratingForm } from "./forms";
+export { addressForm, callbackForm, downloadTranscript, emailTranscriptForm, endForm, ratingForm } from "./forms";

@@ -52,6 +52,7 @@ export function composerView(messenger: Messenger, chat: Chat, conversation: str
     { id: "compose" },
     send,
     files.element,
+    files.refusal,
     h("div", { className: "text-row" }, input),
     h("div", { className: "toolbar" }, files.button, emojiButton(messenger, input), tools, submit),
   );

@@ -1,16 +1,31 @@
 import type { Conversation } from "@kaiwa/sdk";
-import { ChevronLeft, CircleX, Clock, Download, type IconNode, Mail, MessageCircle, Phone, UserRound, X } from "lucide";
+import {
+  AtSign,
+  ChevronLeft,
+  CircleX,
+  Clock,
+  Download,
+  type IconNode,
+  Mail,
+  MessageCircle,
+  Phone,
+  UserRound,
+  X,
+} from "lucide";
 import type { Chat } from "../chat/chat";
+import type { Attributes } from "../context";
 import { addStyles, h, icon, iconButton, memo, setChildren, setText } from "../dom";
 import { formatMoment, formatWait } from "../format";
 import { t } from "../i18n";
 import type { Messenger } from "../messenger";
 import { parts, preloadConversationParts, report } from "../parts";
 import css from "../styles/conversation.css?inline";
+import { availabilityView, describeAvailability } from "./availability";
 import { authorView } from "./avatar";
 import { composerView } from "./composer";
 import { languageItem } from "./languages";
 import { menu } from "./menu";
+import { sizeItem } from "./size";
 import { transcriptView } from "./transcript";
 import type { Screen } from "./view";
 
@@ -39,6 +54,11 @@ function footerView(messenger: Messenger, chat: Chat, id: string) {
   const element = h("div", { className: "footer stack" });
   const [position, wait] = [h("strong"), h("p", { className: "muted" })];
   const queue = h("div", { id: "queue" }, position, wait);
+  // Routing rules can choose the queue by the customer's answers. Names with a dot come from a token or from staff.
+  const availability = availabilityView(messenger, () => {
+    const all = Object.entries(chat.conversations.get(id)?.attributes ?? {});
+    return Object.fromEntries(all.filter(([name]) => !name.includes("."))) as Attributes;
+  });
   const loaded = memo(
     (from?: Cards) => from && { rating: from.ratingForm(chat, id), away: from.awayView(messenger, chat, id) },
   );
@@ -58,16 +78,24 @@ function footerView(messenger: Messenger, chat: Chat, id: string) {
     // A cluster that still has a 1.0 node does not report the staffing of a conversation.
     const isAway = place ? (place.staffed ?? messenger.settings?.availability.staffed) === false : false;
     const { away, rating } = loaded(cards) ?? {};
-    if (isAway) away?.update();
-    else if (place) {
+    const hasEnded = state?.phase === "closed" && !summaryOf(chat, id)?.merged_into;
+    const isDue = hasEnded && chat.entries(id).some(({ content }) => content.kind.endsWith("joined"));
+    // A closed queue can end a chat at once.
+    const isUnserved = hasEnded && !isDue;
+    if (isAway || isUnserved) availability.update();
+    const hours = availability.current();
+    const offline = hours?.open === false ? describeAvailability(messenger, hours)[0] : undefined;
+    if (isAway) away?.update(offline);
+    else if (isUnserved) {
+      setText(position, offline);
+      setText(wait);
+    } else if (place) {
       setText(position, place.position > 1 ? t("status.position", { position: place.position }) : t("status.next"));
       setText(wait, formatWait(place));
     }
-    const hasEnded = state?.phase === "closed" && !summaryOf(chat, id)?.merged_into;
-    const isDue = hasEnded && chat.entries(id).some(({ content }) => content.kind.endsWith("joined"));
     setChildren(
       element,
-      isAway ? away?.element : place && queue,
+      isAway ? away?.element : (place || (isUnserved && offline)) && queue,
       isDue && (state?.rating ? thanks : rating),
       surveyFor(isDue),
     );
@@ -84,6 +112,7 @@ export function conversationScreen(messenger: Messenger, chat: Chat, id: string,
     cards ? run(cards) : loadCards().then(run, () => messenger.notify(t("error.network")));
   const { draft, options } = messenger;
   const isClosed = () => chat.conversations.get(id)?.phase === "closed";
+  const attribute = (name: string) => chat.conversations.get(id)?.attributes?.[name];
   const goHome = () => messenger.goHome(false);
   const startNew = () => messenger.goHome(true);
   let prompt: HTMLElement | undefined;
@@ -119,7 +148,15 @@ export function conversationScreen(messenger: Messenger, chat: Chat, id: string,
         label: t("transcript.email"),
         run: () => withCards(({ emailTranscriptForm }) => ask(emailTranscriptForm)),
       },
+      !isClosed() &&
+        !attribute("token.email") && {
+          id: "address",
+          icon: AtSign,
+          label: t(attribute("email") ? "chat.changeEmail" : "chat.addEmail"),
+          run: () => withCards(({ addressForm }) => ask((...context) => addressForm(messenger, ...context))),
+        },
       language,
+      sizeItem(messenger),
       messenger.soundItem?.(),
       !isClosed() && {
         id: "end",
@@ -169,7 +206,8 @@ export function conversationScreen(messenger: Messenger, chat: Chat, id: string,
   function update() {
     const state = chat.conversations.get(id);
     const canCallBack = messenger.features?.callbacks && state?.phase === "waiting" && !state.callback;
-    if ((prompt?.id === "callback" && !canCallBack) || (prompt?.id === "end-form" && isClosed())) prompt = undefined;
+    const needsOpenChat = prompt?.id === "end-form" || prompt?.id === "address-form";
+    if ((prompt?.id === "callback" && !canCallBack) || (needsOpenChat && isClosed())) prompt = undefined;
     wasOpen ||= Boolean(state) && !isClosed();
     checkMerge(isClosed(), wasOpen);
     if (wasOpen && mergedInto()) return followMerge();
@@ -183,7 +221,7 @@ export function conversationScreen(messenger: Messenger, chat: Chat, id: string,
       Boolean(otherUnread()) && elsewhere,
     );
     // A draft stays visible after the end. Sending it reopens the conversation.
-    const canWrite = !isClosed() || Boolean(draft.text || draft.attachments.length);
+    const canWrite = !isClosed() || Boolean(draft.text || draft.attachments.length || draft.refusal);
     setChildren(
       element,
       transcript.element,

@@ -19,7 +19,6 @@ const LINK_RETRY_MS = 20_000;
 
 /** Describes an entry that is not a message. Returns `undefined` for kinds that customers are not shown. */
 export function eventText(chat: Chat, content: EntryContent): string | undefined {
-  if (isDeleted(content)) return t("event.deleted");
   switch (content.kind) {
     case "joined":
     case "participant_joined":
@@ -105,14 +104,16 @@ function fileView(
 export function entryView(messenger: Messenger, chat: Chat, entry: TranscriptEntry, signal: AbortSignal): View {
   const { content, conversation, seq, at_ms } = entry;
   const element = h("li", { className: "entry" });
-  if ((content.kind !== "message" && content.kind !== "file") || isDeleted(content)) {
+  if (content.kind !== "message" && content.kind !== "file") {
     element.classList.add("event");
     element.title = formatMoment(at_ms);
     return { element, update: () => setText(element, eventText(chat, content)) };
   }
 
   const time = formatTime(at_ms);
-  const body: View = content.kind === "file" ? fileView(messenger, chat, content) : { element: bubble(content.body) };
+  const deleted = isDeleted(content) && h("div", { className: "bubble deleted" }, t("event.deleted"));
+  const body: View =
+    content.kind === "file" ? fileView(messenger, chat, content) : { element: deleted || bubble(content.body) };
   const meta = h("small", { className: "meta", "aria-live": "off" }, time);
   const author = content.author.role === "customer" ? undefined : authorView(messenger);
   element.classList.add(author ? "theirs" : "mine");
@@ -125,12 +126,12 @@ export function entryView(messenger: Messenger, chat: Chat, entry: TranscriptEnt
 
   // An edit replaces the entry, and so this view.
   const isRevision = ({ content }: TranscriptEntry) => content.kind === "entry_revised" && content.of === seq;
-  if (author && chat.entries(conversation).some(isRevision)) {
+  if (author && !deleted && chat.entries(conversation).some(isRevision)) {
     meta.append(` · ${t("message.edited")}`);
     meta.classList.add("edited");
   }
 
-  if (content.kind === "message" && parseRich(content.body)) {
+  if (content.kind === "message" && !deleted && parseRich(content.body)) {
     parts
       .interactive()
       .then(

@@ -95,6 +95,32 @@ export function callbackForm(chat: Chat, conversation: string, close: () => void
   );
 }
 
+export const saveAddress = (chat: Chat, conversation: string, address: string) =>
+  chat.http.json("PUT", `/v1/conversations/${conversation}/follow-up`, { address });
+
+/** Says how a reply will reach the customer. It promises an email only if a mailbox will send one. */
+export const replyPromise = ({ features }: Messenger, address: string) =>
+  t(features?.email_replies ? "away.byEmail" : "away.here", { address });
+
+export function addressForm(messenger: Messenger, chat: Chat, conversation: string, close: () => void) {
+  async function submit(address: string) {
+    await saveAddress(chat, conversation, address);
+    chat.notify(replyPromise(messenger, address));
+  }
+  const value = knownAddress(chat, conversation);
+  return promptForm(
+    {
+      id: "address-form",
+      type: "email",
+      value,
+      label: t("transcript.address"),
+      action: t("interactive.submit"),
+      submit,
+    },
+    close,
+  );
+}
+
 const transcriptOptions = () => ({ language: locale, time_zone: Intl.DateTimeFormat().resolvedOptions().timeZone });
 
 export function emailTranscriptForm(chat: Chat, conversation: string, close: () => void) {

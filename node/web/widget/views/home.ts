@@ -77,8 +77,9 @@ export function homeScreen(messenger: Messenger, signal: AbortSignal): Screen {
   const back = iconButton(ChevronLeft, t("common.back"), { id: "back", className: "icon-button mirror" });
   back.onclick = () => messenger.goHome(false);
   header.prepend(back);
-  import("./languages").then(
-    ({ languageMenu }) => header.querySelector("#title")?.after(languageMenu(messenger, signal) ?? ""),
+  Promise.all([import("./languages"), import("./size")]).then(
+    ([{ languageMenu }, { sizeButton }]) =>
+      header.querySelector("#title")?.after(languageMenu(messenger, signal) ?? "", sizeButton(messenger, signal) ?? ""),
     report,
   );
   const availability = availabilityView(messenger, () => attributesOf(messenger));
@@ -115,6 +116,7 @@ export function homeScreen(messenger: Messenger, signal: AbortSignal): Screen {
     ...fields.map(({ element }) => element),
     h("label", { className: "field" }, t("start.message"), message.element),
     files.element,
+    files.refusal,
     h("div", { className: "actions" }, files.button, emojiButton(messenger, message.element), submit),
   );
   startForm.onchange = ({ target }) => target instanceof HTMLSelectElement && void availability.refresh();

@@ -1,7 +1,7 @@
 import type { ApiError } from "@kaiwa/sdk";
 import { X } from "lucide";
-import { h, iconButton, memo, setChildren } from "../dom";
-import { errorText, locale, t } from "../i18n";
+import { h, iconButton, memo, setChildren, setText } from "../dom";
+import { errorText, locale, localized, t } from "../i18n";
 import type { Messenger } from "../messenger";
 import { report } from "../parts";
 import { acceptFiles } from "./attachments";
@@ -12,12 +12,15 @@ import { childScope, type Screen } from "./view";
 export const isTokenRefusal = ({ code }: ApiError) => !["blocked", "rate_limited"].includes(code);
 export const refusalText = (error: ApiError) => (isTokenRefusal(error) ? t("error.session") : errorText(error));
 
-function bannerContent(messenger: Messenger): [text: string | undefined, action: "retry" | "dismiss" | "none"] {
+function bannerContent(
+  messenger: Messenger,
+  isOffline: boolean,
+): [text: string | undefined, action: "retry" | "dismiss" | "none"] {
   const { chat, notice, options } = messenger;
   const retry = options.ensureConnected ? "retry" : "none";
   if (chat?.refusal) return [refusalText(chat.refusal), isTokenRefusal(chat.refusal) ? retry : "none"];
   if (chat?.isThrottled) return [t("error.rate_limited"), "none"];
-  if (chat?.connection.status === "reconnecting") return [t("status.reconnecting"), "none"];
+  if (isOffline || chat?.connection.status === "reconnecting") return [t("status.reconnecting"), "none"];
   return [notice, chat ? "dismiss" : retry];
 }
 
@@ -25,11 +28,20 @@ const loadingScreen = (messenger: Messenger): Screen => ({ header: homeHeader(me
 
 /** Fills the panel with the current screen and the banner, and keeps the focus in it when the screen changes. */
 export function panelView(messenger: Messenger) {
-  const { panel, root } = messenger;
+  const { panel, root, signal } = messenger;
   const page = h("div", { id: "page" });
   const banner = h("div", { id: "banner", role: "status" });
+  const notice = h("p", { id: "notice", role: "note", dir: "auto", tabIndex: 0 });
   panel.append(page);
   acceptFiles(messenger, page);
+
+  // A socket notices a lost network only after a missed heartbeat. `navigator.onLine` can be false on a working one.
+  let isOffline = false;
+  const onNetwork = ({ type }: Event) => {
+    isOffline = type === "offline";
+    messenger.update();
+  };
+  for (const type of ["offline", "online"]) addEventListener(type, onNetwork, { signal });
 
   const retry = () => {
     messenger.notify();
@@ -66,7 +78,7 @@ export function panelView(messenger: Messenger) {
   const screenFor = memo((..._dependencies: unknown[]) => {
     const { chat } = messenger;
     scope?.abort();
-    scope = childScope(messenger.signal);
+    scope = childScope(signal);
     if (!chat?.current) return homeScreen(messenger, scope.signal);
     return conversation?.conversationScreen(messenger, chat, chat.current, scope.signal) ?? loadingScreen(messenger);
   });
@@ -91,9 +103,10 @@ export function panelView(messenger: Messenger) {
     const id = chat?.current;
     const screen = screenFor(id && chat, id && conversation, id, locale, appearance, options.close);
     panel.setAttribute("aria-label", messenger.title);
-    setChildren(page, screen.header, banner, chat?.slots.top, screen.element);
+    setText(notice, localized(settings?.widget.notice, settings?.widget.default_language)?.trim());
+    setChildren(page, screen.header, banner, notice.firstChild && notice, chat?.slots.top, screen.element);
     if (hasFailed) showBanner(t("error.reload"), "none");
-    else showBanner(...bannerContent(messenger));
+    else showBanner(...bannerContent(messenger, isOffline));
     screen.update?.();
     if (hadFocus && !root.activeElement) focus();
   }

@@ -1,7 +1,6 @@
 import { readStored, type Schemas, type TranscriptEntry, writeStored } from "@kaiwa/sdk";
 import { ArrowDown } from "lucide";
 import type { Chat } from "../chat/chat";
-import { isDeleted } from "../chat/deleted";
 import { h, iconButton, setChildren, setText } from "../dom";
 import { formatDay, isSameDay } from "../format";
 import { errorText, t } from "../i18n";
@@ -20,8 +19,7 @@ const GROUP_MS = 300_000;
 
 type Unsent = { id: string; body: Schemas["Text"]; error?: unknown };
 
-const senderOf = ({ content }: TranscriptEntry) =>
-  "author" in content && !isDeleted(content) && JSON.stringify(content.author);
+const senderOf = ({ content }: TranscriptEntry) => "author" in content && JSON.stringify(content.author);
 const isGroup = (first?: TranscriptEntry, second?: TranscriptEntry) =>
   Boolean(first && second && senderOf(first) === senderOf(second) && second.at_ms - first.at_ms < GROUP_MS);
 

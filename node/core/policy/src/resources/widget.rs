@@ -33,6 +33,9 @@ pub struct Widget {
     /// The text shown outside business hours or while no agent is available, by language code.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub away_message: BTreeMap<String, String>,
+    /// A temporary announcement at the top of the chat window, such as a delay or an outage, by language code.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub notice: BTreeMap<String, String>,
     /// The label of the chat button, by language code.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub launcher_text: BTreeMap<String, String>,

@@ -28,6 +28,16 @@ export function BrandingCards({ form }: { form: Scope<Schemas["Widget"]> }) {
   const text = { languages: languages.map(({ id }) => id), placeholder: t("widgets.text.default") };
   return (
     <>
+      <Card title={t("widgets.notice")} description={t("widgets.notice.hint")}>
+        <LocalizedField
+          label={t("widgets.notice.text")}
+          multiline
+          rows={2}
+          {...text}
+          placeholder={t("widgets.notice.none")}
+          {...form.field("notice")}
+        />
+      </Card>
       <Card title={t("widgets.appearance")}>
         <ImageField label={t("widgets.logo")} description={t("widgets.logo.hint")} {...form.field("logo")} />
         <ColorField label={t("widgets.color")} {...form.field("color")} />

@@ -36,12 +36,13 @@ function withTranslations(response: Schemas["WidgetResponse"], language: string,
       .find(Boolean),
     ...texts,
   });
-  const { title, greeting, away_message, launcher_text, fields } = response.widget;
+  const { title, greeting, away_message, notice, launcher_text, fields } = response.widget;
   const widget = {
     ...response.widget,
     title: fill(title),
     greeting: fill(greeting),
     away_message: fill(away_message),
+    notice: fill(notice),
     launcher_text: fill(launcher_text),
     fields: fields?.map((field) => ({ ...field, label: fill(field.label) })),
   };

@@ -34,6 +34,7 @@ const DESIGNED = [
   "title",
   "greeting",
   "away_message",
+  "notice",
   "default_language",
   "languages",
   "targeting",

@@ -41,6 +41,8 @@ test("a customer gets an answer, rates it, keeps the transcript and finds the ch
     await page.keyboard.press("Escape");
     await expect(page.locator("#menu")).toBeFocused();
     for (const key of ["Enter", "ArrowUp", "Enter"]) await page.keyboard.press(key);
+    await expect(page.getByRole("button", { name: "Cancel" })).toBeFocused();
+    for (const key of ["Tab", "Enter"]) await page.keyboard.press(key);
     await chat.shows("This chat has ended.");
   });
 

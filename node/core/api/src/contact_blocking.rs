@@ -9,7 +9,7 @@ use engine::query::customers::Profile;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, routes};
 use policy::resources::{Blocklist, BlocklistEntry, Resource, id_of};
-use protocol::access::Identity;
+use protocol::access::{Identity, Permission};
 use routing::command::Command;
 use routing::ids::CustomerId;
 use routing::settings::resources::{ResourceChange, ResourceContent, ResourceId};
@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 
+use crate::contact_changes::require_unless_shared;
 use crate::customers::profile;
 
 /// Returns the routes that block contacts.
@@ -88,6 +89,7 @@ async fn set_blocked(
     customer: String,
     block: Option<BlockContactRequest>,
 ) -> Reply<ContactBlock> {
+    require_unless_shared(identity, Permission::BlocklistWrite)?;
     let blocked = block.is_some();
     let contact = profile(state, identity, customer).await?;
     let (status, own) = read(state, identity, &contact).await?;
@@ -138,12 +140,13 @@ pub async fn get(
 /// Within a few seconds, all nodes refuse the contact's messages and calls. Open conversations stay open.
 ///
 /// # Errors
-/// Returns `unknown_customer` if the contact does not exist.
+/// Returns `unknown_customer` if the contact does not exist, and `forbidden` if you have neither `blocklist:write` nor
+/// the role `shared_inbox_agent`.
 #[utoipa::path(
     put, path = "/v1/contacts/{customer}/block", tag = "contacts", request_body = BlockContactRequest,
     params(("customer" = String, Path, description = "The customer ID of the contact.")),
     responses((status = 200, body = ContactBlock)),
-    extensions(("x-permission" = json!("blocklist:write")), ("x-audit" = json!("always: change_resources")))
+    extensions(("x-permission" = json!("blocklist:write | contacts:write")), ("x-audit" = json!("always: change_resources")))
 )]
 pub async fn block(
     State(state): State<AppState>,
@@ -157,12 +160,13 @@ pub async fn block(
 /// Unblocks a contact, including the IDs that were merged into it.
 ///
 /// # Errors
-/// Returns `unknown_customer` if the contact does not exist.
+/// Returns `unknown_customer` if the contact does not exist, and `forbidden` if you have neither `blocklist:write` nor
+/// the role `shared_inbox_agent`.
 #[utoipa::path(
     delete, path = "/v1/contacts/{customer}/block", tag = "contacts",
     params(("customer" = String, Path, description = "The customer ID of the contact.")),
     responses((status = 200, body = ContactBlock)),
-    extensions(("x-permission" = json!("blocklist:write")), ("x-audit" = json!("always: change_resources")))
+    extensions(("x-permission" = json!("blocklist:write | contacts:write")), ("x-audit" = json!("always: change_resources")))
 )]
 pub async fn unblock(
     State(state): State<AppState>,

@@ -6,12 +6,20 @@ use engine::service::companies::visible_company;
 use engine::service::privacy::{check_held_fields, conversations_of, must_not_be_held};
 use engine::service::scope::{check_contact, served_queues};
 use engine::{AppState, query};
-use protocol::access::Identity;
+use protocol::access::{Identity, Permission};
 use routing::command::Value;
 use routing::ids::CustomerId;
 use routing::platform::contacts::{COMPANY_ID, ContactUpdate};
 use routing::platform::holds::HoldTarget;
 use runtime::problem::Problem;
+
+/// Checks that the caller has `permission`, or may edit contacts in a shared inbox.
+pub(crate) fn require_unless_shared(identity: &Identity, permission: Permission) -> Result<(), Problem> {
+    if !(identity.shares_inbox() && identity.has(Permission::ContactsWrite)) {
+        identity.require(permission)?;
+    }
+    Ok(())
+}
 
 /// Checks that the caller may make the updates, and that no legal hold forbids them.
 pub(crate) async fn authorize(
@@ -102,6 +110,16 @@ async fn check_merge(
     let Some(merged) = state.query(identity.tenant, query::Contact(other.clone())).await? else {
         return Ok(());
     };
+    // Staff write to a contact under its primary ID, whose token would read what was meant for the merged account.
+    let has_token = |id: &CustomerId| !id.is_address() && !id.is_staff_created();
+    if !identity.has(Permission::ContactsMerge)
+        && merged.ids().any(|id| has_token(id) && !id.is_visitor())
+        && target_ids.iter().any(has_token)
+    {
+        return Err(Problem::forbidden(
+            "merging a customer account into a visitor or another account requires `contacts:merge`",
+        ));
+    }
     // An ID that was generated from an address gets that address with its first message.
     let mut merged_ids = merged.others.iter().chain([&merged.customer]);
     let has_address = merged_ids.any(|id| id.is_address() && !id.is_unverified())

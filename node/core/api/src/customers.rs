@@ -731,6 +731,7 @@ async fn set_merged(
     MergeContactRequest { merged_id }: MergeContactRequest,
     merged: bool,
 ) -> Reply<ReceiptBody> {
+    crate::contact_changes::require_unless_shared(&identity, Permission::ContactsMerge)?;
     let other = CustomerId(merged_id);
     let customer = CustomerId(customer);
     if merged {
@@ -753,7 +754,8 @@ async fn set_merged(
 
 /// Merges another customer ID into a contact.
 ///
-/// The details and conversations of `merged_id` become part of this contact.
+/// The details and conversations of `merged_id` become part of this contact. You need `contacts:merge` or the role
+/// `shared_inbox_agent`. That role cannot merge a signed-in customer into a visitor or another signed-in customer.
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is a customer. Returns `invalid` if the two IDs are the same, and `already_merged`
@@ -763,7 +765,7 @@ async fn set_merged(
     post, path = "/v1/contacts/{customer}/merge", tag = "contacts", request_body = MergeContactRequest,
     params(("customer" = String, Path, description = "The customer ID that remains the primary ID after the merge.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("contacts:merge")), ("x-audit" = json!("always: merge_contacts")))
+    extensions(("x-permission" = json!("contacts:merge | contacts:write")), ("x-audit" = json!("always: merge_contacts")))
 )]
 pub async fn merge(
     State(state): State<AppState>,
@@ -777,7 +779,8 @@ pub async fn merge(
 
 /// Undoes a contact merge.
 ///
-/// Each customer ID gets its own details and conversations back.
+/// Each customer ID gets its own details and conversations back. You need `contacts:merge` or the role
+/// `shared_inbox_agent`.
 ///
 /// # Errors
 /// Returns `forbidden` if the caller is a customer. Returns `invalid` if the two IDs are the same. Returns
@@ -786,7 +789,7 @@ pub async fn merge(
     post, path = "/v1/contacts/{customer}/unmerge", tag = "contacts", request_body = MergeContactRequest,
     params(("customer" = String, Path, description = "The primary customer ID of the merged contact.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("contacts:merge")), ("x-audit" = json!("always: unmerge_contacts")))
+    extensions(("x-permission" = json!("contacts:merge | contacts:write")), ("x-audit" = json!("always: unmerge_contacts")))
 )]
 pub async fn unmerge(
     State(state): State<AppState>,

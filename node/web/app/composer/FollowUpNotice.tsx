@@ -1,7 +1,9 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { BellRing, Mail, TriangleAlert } from "lucide-react";
 import { useState } from "react";
-import { isInternal } from "@/conversation/access";
+import { allAddresses } from "@/contacts/display";
+import { useContactOf } from "@/contacts/queries";
+import { isInternal, isLogged } from "@/conversation/access";
 import { useSubmission } from "@/conversation/dialogs/useSubmission";
 import { pathOf, useChannelAccounts, useFollowUp } from "@/conversation/queries";
 import { api, customerName, errorMessage, nextStep, unwrap } from "@/data";
@@ -61,16 +63,23 @@ export function FollowUpNotice({ conversation }: { conversation: Conversation })
   const canConnect = useCanWrite("channel");
   const hasMailbox = useChannelAccounts().data?.some(({ email }) => email);
   const [isEditing, setEditing] = useState(false);
+  const contact = useContactOf(conversation);
   if (!data) return null;
   const { push, account } = data;
   const address = data.address ?? "";
   const emails = Boolean(account && address);
-  const values = { name: customerName(conversation), address };
+  // The server does not email an unverified address until a person has chosen it.
+  const known = contact.data && !contact.isPlaceholderData ? allAddresses(contact.data) : [];
+  const suggested = (account && !address && known.find(({ channel }) => channel === "email")?.address) || "";
+  const values = { name: customerName(conversation), address: address || suggested };
   const obstacle = account ? "noAddress" : hasMailbox ? "mailboxOff" : "noMailbox";
   const byEmail = values.name === address ? "emailUnnamed" : "email";
   const way = push ? (emails ? "pushAndEmail" : "push") : emails ? byEmail : obstacle;
   // The customer of an internal ticket counts as absent, even with the widget open.
   const hidden = emails ? "internalEmail" : "internal";
+  const inChat = isInternal(conversation) ? hidden : isLogged(conversation) && !canReach ? "ticketInChat" : way;
+  const outsideChat = emails ? "ticketEmail" : account ? "ticketNoAddress" : "ticketNoMailbox";
+  const notice = suggested && !push ? "unverified" : conversation.channel === "web_chat" ? inChat : outsideChat;
   const Icon = push ? BellRing : emails ? Mail : TriangleAlert;
   // An address from a token or from staff takes precedence over the one that this form sets.
   const canEdit = account && (!address || address === conversation.attributes?.email?.toString().trim());
@@ -79,16 +88,15 @@ export function FollowUpNotice({ conversation }: { conversation: Conversation })
       <p role="status">
         <Icon size={14} />
         <span>
-          {t(`followUp.${isInternal(conversation) ? hidden : way}`, values)}{" "}
-          {!canReach && !account && !canConnect && nextStep()}
+          {t(`followUp.${notice}`, values)} {!canReach && !account && !canConnect && nextStep()}
         </span>
       </p>
       {isEditing ? (
-        <AddressForm conversation={conversation} initial={address} onClose={() => setEditing(false)} />
+        <AddressForm conversation={conversation} initial={values.address} onClose={() => setEditing(false)} />
       ) : (
         canEdit && (
           <Button size="sm" variant={canReach ? "ghost" : "secondary"} onPress={() => setEditing(true)}>
-            {t(address ? "followUp.changeAddress" : "followUp.addAddress")}
+            {t(address ? "followUp.changeAddress" : suggested ? "followUp.useAddress" : "followUp.addAddress")}
           </Button>
         )
       )}

@@ -1,7 +1,7 @@
 import { ApiError, randomId, readStored, writeStored } from "@kaiwa/sdk";
 import { useState } from "react";
 import { ContactPicker } from "@/contacts/ContactPicker";
-import { addressOn, contactName } from "@/contacts/display";
+import { addressOn, contactName, isExternalId } from "@/contacts/display";
 import { useContact } from "@/contacts/queries";
 import { NewContactButton } from "@/conversation/dialogs/NewContactButton";
 import { useSubmission } from "@/conversation/dialogs/useSubmission";
@@ -9,12 +9,13 @@ import { useChannelAccounts } from "@/conversation/queries";
 import { api, errorMessage, refreshLists, storageKey, unwrap } from "@/data";
 import { t } from "@/i18n";
 import { followLink } from "@/navigation/links";
-import { Banner, channelLabel, TextField } from "@/ui";
+import { Banner, Checkbox, channelLabel, TextField } from "@/ui";
 
 interface Fields {
   customer?: string;
   subject: string;
   note: string;
+  isCall?: boolean;
   /** Kept through edits and reloads, so that the draft becomes at most one ticket. */
   idempotencyKey: string;
 }
@@ -33,6 +34,7 @@ export function useNewTicket(customer: string | undefined, onCreated: () => void
     .data?.filter((one) => (one.email || one.sms) && addressOn(one, contact))
     .toSorted((a, b) => Number(b.email) - Number(a.email))[0];
   const address = account && addressOn(account, contact);
+  const usesWidget = Boolean(contact && (isExternalId(contact.customer) || contact.customer.startsWith("visitor-")));
 
   function change(changed: Partial<Fields>) {
     const next = { ...fields, ...changed };
@@ -41,10 +43,13 @@ export function useNewTicket(customer: string | undefined, onCreated: () => void
   }
   async function create() {
     const subject = fields.subject.trim();
+    const kind = fields.isCall ? "phone" : "task";
     const body = {
       customer: fields.customer,
       ...(account && { channel: account.channel, to: { account: account.name, address } }),
-      attributes: subject ? { subject } : undefined,
+      // The rules and SLAs for chat must not apply to a contact who has no chat.
+      ...(!account && !usesWidget && { channel: kind, to: { external: true } }),
+      attributes: { logged_as: kind, ...(subject ? { subject } : {}) },
       note: { text: fields.note.trim() },
     };
     const headers = { "Idempotency-Key": fields.idempotencyKey };
@@ -81,11 +86,16 @@ export function useNewTicket(customer: string | undefined, onCreated: () => void
           contact &&
           (account
             ? t("conversation.ticket.repliesTo", { address, channel: channelLabel(account.channel) })
-            : t("conversation.ticket.repliesInChat", { name: contactName(contact) }))
+            : t(usesWidget ? "conversation.ticket.repliesInChat" : "conversation.ticket.noReplies", {
+                name: contactName(contact),
+              }))
         }
         value={fields.note}
         onChange={(note) => change({ note })}
       />
+      <Checkbox isSelected={fields.isCall ?? false} onChange={(isCall) => change({ isCall })}>
+        {t("conversation.ticket.isCall")}
+      </Checkbox>
       {submission.error && <Banner tone="danger">{errorMessage(submission.error)}</Banner>}
     </>
   );

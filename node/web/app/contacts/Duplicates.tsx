@@ -1,5 +1,5 @@
 import { Link } from "@tanstack/react-router";
-import { useCan } from "@/data";
+import { useAdministrators, useCanOnContacts } from "@/data";
 import { t } from "@/i18n";
 import { Button } from "@/ui";
 import { contactDetail, contactName } from "./display";
@@ -15,7 +15,8 @@ interface DuplicatesProps {
 /** The other contacts with the same address. Renders nothing if there are none. */
 export function Duplicates({ contact, caching, onMerge }: DuplicatesProps) {
   const duplicates = useDuplicates(contact, caching);
-  const canMerge = useCan("contacts:merge");
+  const canMerge = useCanOnContacts("contacts:merge");
+  const names = useAdministrators();
   if (duplicates.length === 0) return null;
   const title = t("contacts.duplicates", { count: duplicates.length });
   return (
@@ -36,6 +37,7 @@ export function Duplicates({ contact, caching, onMerge }: DuplicatesProps) {
           )}
         </div>
       ))}
+      {!canMerge && <p className={styles.hint}>{t("contacts.askSupervisor", { names })}</p>}
     </section>
   );
 }

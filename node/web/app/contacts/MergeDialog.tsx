@@ -1,4 +1,5 @@
 import { useState } from "react";
+import { ApiError, errorMessage, useAdministrators } from "@/data";
 import { FormDialog } from "@/forms/FormDialog";
 import { t } from "@/i18n";
 import { Banner, Properties, Property, Radio, RadioGroup } from "@/ui";
@@ -24,6 +25,7 @@ export function MergeDialog({
   const [contact] = useState(current);
   const [other, setOther] = useState(suggestion);
   const [chosen, setChosen] = useState<string>();
+  const names = useAdministrators();
   const pair = other ? [contact, other] : [];
   const rank = (one: Contact) => (one.customer === chosen ? Infinity : trust(one));
   const [primary, secondary] = pair.toSorted((a, b) => rank(b) - rank(a));
@@ -43,6 +45,11 @@ export function MergeDialog({
       submitLabel={t("contacts.merge.submit")}
       isDisabled={!other}
       onSubmit={merge}
+      describeError={(error) =>
+        error instanceof ApiError && error.code === "forbidden"
+          ? t("contacts.merge.refused", { names })
+          : errorMessage(error)
+      }
       onClose={onClose}
     >
       <ContactPicker

@@ -1,7 +1,7 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { Link } from "react-aria-components";
 import { referenceOf } from "@/data";
-import { describePreview, describeTopic } from "@/data/callMarker";
+import { describePreview, describeTopic, shownChannel } from "@/data/callMarker";
 import { ChannelIcon, channelLabel, RelativeTime, StatusBadge } from "@/ui";
 import { useOtherConversations } from "./queries";
 import styles from "./RecentConversations.module.css";
@@ -24,7 +24,8 @@ export function RecentConversations({ of, title, empty }: RecentConversationsPro
     <div className={styles.list}>
       {data.length ? title : empty}
       {data.slice(0, SHOWN_MAX).map((other) => {
-        const { conversation, channel, attributes, preview, status, started_at_ms } = other;
+        const { conversation, attributes, preview, status, started_at_ms } = other;
+        const channel = shownChannel(other);
         return (
           <Link key={conversation} href={`/conversations/${referenceOf(other)}`}>
             <ChannelIcon channel={channel} size={14} />

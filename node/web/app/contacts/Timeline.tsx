@@ -4,7 +4,7 @@ import { MessagesSquare } from "lucide-react";
 import { useRef } from "react";
 import { Link } from "react-aria-components";
 import { api, customerName, displayName, keys, refresh, unwrap, useNames, useWatch } from "@/data";
-import { describePreview, describeTopic } from "@/data/callMarker";
+import { describePreview, describeTopic, shownChannel } from "@/data/callMarker";
 import { locale, t } from "@/i18n";
 import {
   Button,
@@ -92,7 +92,8 @@ export function Timeline({ of }: { of: { customer: string } | { company: string 
 }
 
 function Item({ conversation, showsName }: { conversation: Conversation; showsName: boolean }) {
-  const { number, channel, preview, status, tags } = conversation;
+  const { number, preview, status, tags } = conversation;
+  const channel = shownChannel(conversation);
   const topic = describeTopic(conversation);
   const latest = describePreview(preview);
   const assignee = useNames().assigneeName(conversation);

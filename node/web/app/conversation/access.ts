@@ -7,6 +7,13 @@ export const isPhoneCall = ({ channel, attributes }: Conversation) =>
 /** Returns whether staff logged or split off a conversation, and its customer has not been notified of it. */
 export const isInternal = ({ attributes }: Conversation) => Boolean(attributes?.["staff.internal_ticket"]);
 
+/** Returns whether staff logged the conversation as a ticket. */
+export const isLogged = ({ attributes }: Conversation) => Boolean(attributes?.["staff.logged_as"]);
+
+/** Returns whether a customer is waiting in a chat or call. A logged ticket is one only while its customer is in it. */
+export const isLive = (conversation: Conversation) =>
+  conversation.live && !isInternal(conversation) && (!isLogged(conversation) || conversation.customer_present);
+
 /** Returns what to offer the user in a conversation. The server has the last word. */
 export function accessTo(conversation: Conversation, { agent: me, permissions, inbox }: Schemas["CurrentSession"]) {
   const { assignee, live, phase, status } = conversation;

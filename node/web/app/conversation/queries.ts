@@ -2,6 +2,7 @@ import type { Conversation } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { api, keys, unwrap, useResources, useTranscripts, VERSIONED } from "@/data";
 import { language } from "@/i18n";
+import { isLogged } from "./access";
 
 /** Returns the request parameters that address a conversation. */
 export const pathOf = ({ conversation }: { conversation: string }) => ({ path: { conversation } });
@@ -25,7 +26,9 @@ export function useChannelAccounts(stateMaxAgeMs?: number) {
 }
 
 /** Returns whether a conversation is a live chat whose customer has closed the page. */
-export const hasLeftChat = ({ channel, customer_present }: Conversation) => channel === "web_chat" && !customer_present;
+export const hasLeftChat = (conversation: Conversation) =>
+  (conversation.channel === "web_chat" || (conversation.live && isLogged(conversation))) &&
+  !conversation.customer_present;
 
 /** Returns the address of a live chat's customer if their latest message was an email, to which replies then go. */
 export function useEmailedFrom({ conversation, channel }: Conversation): string | undefined {
@@ -44,7 +47,7 @@ export function useFollowUp(conversation: Conversation) {
   const addresses = ["email", "staff.email", "token.email"].map((name) => attributes?.[name]);
   const { data, isLoading } = useQuery({
     // The answer depends on the settings and on what the key has, all of which are pushed.
-    queryKey: [...keys.settings, "follow-up", conversation.conversation, hasLeft, ...addresses],
+    queryKey: [...keys.settings, "follow-up", conversation.conversation, conversation.customer, hasLeft, ...addresses],
     queryFn: () => unwrap(api.GET("/v1/conversations/{conversation}/follow-up", { params: pathOf(conversation) })),
     enabled: hasLeft,
     staleTime: VERSIONED.staleTime,

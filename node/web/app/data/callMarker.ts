@@ -1,3 +1,4 @@
+import type { Conversation } from "@kaiwa/sdk";
 import { serverNote, t } from "@/i18n";
 
 /** The message that is stored when an agent joins a call. It is a symbol, because its readers' languages differ. */
@@ -21,6 +22,12 @@ export function describePreview(preview?: { from: string; text: string } | null)
   if (preview?.from !== "customer") return preview?.text;
   if (preview.text.startsWith(NOT_IMPORTED)) return t("conversation.notImported");
   return describeJoinedMark(serverNote(preview.text));
+}
+
+/** Returns the channel to show for a conversation. That of a logged ticket says only how a reply would be sent. */
+export function shownChannel({ channel, attributes }: Conversation): string {
+  const kind = attributes?.["staff.logged_as"];
+  return kind === "phone" || (kind === "task" && channel === "web_chat") ? kind : channel;
 }
 
 /** Returns what a conversation in a contact's history is about: its subject, or else the customer's first message. */

@@ -47,6 +47,6 @@ export {
   VERSIONED,
 } from "./settings";
 export { useTranscript, useTranscripts } from "./transcripts";
-export { getSession, type Session, storageKey, useCan, useCanInAllQueues, useSession } from "./user";
+export { getSession, type Session, storageKey, useCan, useCanInAllQueues, useCanOnContacts, useSession } from "./user";
 export { useWallboard } from "./wallboard";
 export { useWatch, useWatchedQuery, type WatchSource, watchedQuery } from "./watches";

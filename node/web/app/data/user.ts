@@ -33,6 +33,12 @@ export function useCanInAllQueues(permission: Permission): boolean {
   return all_queues && permissions.includes(permission);
 }
 
+/** Returns whether the user can merge or block contacts, with the permission or in a shared inbox. */
+export function useCanOnContacts(permission: "contacts:merge" | "blocklist:write"): boolean {
+  const { permissions, inbox } = useSession();
+  return permissions.includes(permission) || (Boolean(inbox?.shared_queues) && permissions.includes("contacts:write"));
+}
+
 /** Returns a Web Storage key or IndexedDB name that belongs to the user. Its data is deleted when they sign out. */
 export function storageKey(name: string): string {
   const { tenant, agent } = getSession();

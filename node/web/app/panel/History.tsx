@@ -4,13 +4,14 @@ import { Suspense } from "react";
 import { CallerMatches } from "@/calls/lazy";
 import { HISTORY_MAX, useOtherConversations } from "@/contacts/queries";
 import { ApiError, displayName, referenceOf, useDirectory } from "@/data";
-import { describePreview, describeTopic } from "@/data/callMarker";
+import { describePreview, describeTopic, shownChannel } from "@/data/callMarker";
 import { t } from "@/i18n";
 import { ChannelIcon, channelLabel, ErrorState, formatDate, Section, Skeleton, StatusBadge, statusLabel } from "@/ui";
 import styles from "./Panel.module.css";
 
 function Item({ conversation }: { conversation: Conversation }) {
-  const { channel, preview, status, disposition, attributes, started_at_ms, tags = [] } = conversation;
+  const { preview, status, disposition, attributes, started_at_ms, tags = [] } = conversation;
+  const channel = shownChannel(conversation);
   useDirectory();
   const summary = attributes?.["staff.summary"] ?? attributes?.["staff.model_summary"];
   const resolution = disposition ? displayName("disposition", disposition) : statusLabel("resolved");

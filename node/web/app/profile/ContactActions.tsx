@@ -7,7 +7,7 @@ import { contactName } from "@/contacts/display";
 import { keptData } from "@/contacts/erasure";
 import { MergeDialog } from "@/contacts/MergeDialog";
 import { type Contact, ofContact, resetContacts, setBlocked, useBlockStatus } from "@/contacts/queries";
-import { api, unwrap, useCan } from "@/data";
+import { api, unwrap, useAdministrators, useCan, useCanOnContacts } from "@/data";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import { Isolated } from "@/navigation/Isolated";
@@ -28,6 +28,9 @@ export function ContactActions({ contact }: { contact: Contact }) {
   const isPhone = useIsPhone();
   const canEdit = useCan("contacts:write");
   const canMessage = useCan("conversations:handle");
+  const canMerge = useCanOnContacts("contacts:merge");
+  const canBlock = useCanOnContacts("blocklist:write");
+  const names = useAdministrators();
   useCommands(
     [
       {
@@ -56,7 +59,14 @@ export function ContactActions({ contact }: { contact: Contact }) {
 
   const items = [
     { isShown: canMessage && isPhone, label: t("directory.message"), icon: SquarePen, run: () => setDialog("message") },
-    { isShown: useCan("contacts:merge"), label: t("directory.merge"), icon: Merge, run: () => setDialog("merge") },
+    {
+      isShown: canMerge || canEdit,
+      isLocked: !canMerge,
+      keywords: t("contacts.keywords.merge"),
+      label: t("directory.merge"),
+      icon: Merge,
+      run: () => setDialog("merge"),
+    },
     { isShown: true, label: t("ui.print"), icon: Printer, run: () => printPage() },
     {
       isShown: useCan("data:export"),
@@ -65,7 +75,9 @@ export function ContactActions({ contact }: { contact: Contact }) {
       run: () => exportContact(customer, name).catch(showError),
     },
     {
-      isShown: useCan("blocklist:write"),
+      isShown: canBlock || canEdit,
+      isLocked: !canBlock,
+      keywords: t("contacts.keywords.block"),
       label: t(isBlocked ? "directory.unblock" : "directory.block"),
       icon: Ban,
       run: toggleBlock,
@@ -78,6 +90,18 @@ export function ContactActions({ contact }: { contact: Contact }) {
       run: () => setDialog("erase"),
     },
   ].filter(({ isShown }) => isShown);
+  useCommands(
+    items
+      .filter(({ isLocked }) => !isLocked)
+      .map(({ label, icon, keywords, run }) => ({
+        id: `contact.${label}`,
+        group: t("contacts.contact"),
+        label,
+        icon,
+        keywords,
+        run,
+      })),
+  );
 
   return (
     <>
@@ -94,8 +118,16 @@ export function ContactActions({ contact }: { contact: Contact }) {
       <MenuTrigger>
         <IconButton icon={Ellipsis} label={t("directory.moreActions")} />
         <Menu placement="bottom end">
-          {items.map(({ label, icon, isDanger, run }) => (
-            <MenuItem key={label} id={label} icon={icon} isDanger={isDanger} onAction={run}>
+          {items.map(({ label, icon, isDanger, isLocked, run }) => (
+            <MenuItem
+              key={label}
+              id={label}
+              icon={icon}
+              isDanger={isDanger}
+              isDisabled={isLocked}
+              description={isLocked ? t("contacts.askSupervisor", { names }) : undefined}
+              onAction={run}
+            >
               {label}
             </MenuItem>
           ))}

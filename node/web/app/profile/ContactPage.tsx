@@ -9,7 +9,7 @@ import styles from "@/contacts/Profile.module.css";
 import { type Contact, setBlocked, setMerged, useBlockStatus, useContact } from "@/contacts/queries";
 import { RecordPage } from "@/contacts/RecordPage";
 import { Timeline } from "@/contacts/Timeline";
-import { useCan } from "@/data";
+import { useCanOnContacts } from "@/data";
 import { t } from "@/i18n";
 import { RiskSection } from "@/reports/insights/RiskSection";
 import { Banner, Button, Properties, Property, RelativeTime, Section } from "@/ui";
@@ -69,7 +69,7 @@ export function ContactPage() {
 
 function BlockNotice({ customer }: { customer: string }) {
   const { data } = useBlockStatus(customer);
-  const canUnblock = useCan("blocklist:write");
+  const canUnblock = useCanOnContacts("blocklist:write");
   if (data?.blocked) {
     const action = canUnblock && (
       <Button size="sm" onPress={() => setBlocked(customer, false).catch(showError)}>
@@ -87,7 +87,7 @@ function BlockNotice({ customer }: { customer: string }) {
 }
 
 function Merges({ contact }: { contact: Contact }) {
-  const canMerge = useCan("contacts:merge");
+  const canMerge = useCanOnContacts("contacts:merge");
   const unmerge = (other: string) =>
     withUndo(t("directory.unmerge.done"), (isDone) => setMerged(contact.customer, other, !isDone)).catch(showError);
   if (contact.merges.length === 0) return null;

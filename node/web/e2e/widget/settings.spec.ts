@@ -146,8 +146,8 @@ test("an agent's photo and display name reach the chat and its emailed transcrip
   await upload(page, PHOTO);
   await expectLoaded(page.getByRole("img", { name: "Photo" }));
   await controls(page).field("Display name").fill("Mia B.");
-  await controls(page).button("Update display name").click();
-  await expect(controls(page).button("Update display name")).toBeHidden();
+  await controls(page).field("Display name").blur();
+  await expect.poll(async () => mia.get(`/v1/agents/${await mia.id()}/profile`)).toMatchObject({ name: "Mia B." });
   await checkScreen(page, "public-profile");
 
   const site = await serve(() => shopPage(workspace, { lang: "de" }));

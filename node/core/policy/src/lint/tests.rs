@@ -138,6 +138,11 @@ fn business_hours_problems_are_reported() {
             "Warning queue_without_hours: queue `q`",
         ]
     );
+    let yearly = format!("{open}exceptions = [{{ date = \"2020-01-02\" }}, {{ date = \"12-25\" }}]");
+    assert_eq!(
+        lint_summary(&text(&calendar("k", &yearly))),
+        ["Warning queue_without_hours: queue `q`"]
+    );
     let closed = format!("{QUEUE}when_closed = \"wait\"\n{FALLBACK}");
     assert_eq!(lint_summary(&closed), ["Warning closed_without_calendar: queue `q`"]);
     let same = "[[queue]]\nname = \"q\"\ncalendar = \"k\"\nwhen_closed = \"move\"\nclosed_move_to = \"b\"\n[[queue]]\nname = \"b\"\ncalendar = \"k\"\n";

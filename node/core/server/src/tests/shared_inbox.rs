@@ -107,6 +107,56 @@ async fn only_the_shared_role_creates_tags_and_it_cannot_change_them() {
     assert_eq!(archived.problem().0, 403);
 }
 
+/// Starts a conversation for a customer in a queue.
+async fn start_for(rig: &TestNode, customer: &str, queue: QueueId) {
+    let start = json!({"customer": customer, "queues": [queue], "message": {"text": "hello"}});
+    rig.post("/v1/conversations", &supervisor(), start).await.ok();
+}
+
+#[tokio::test]
+async fn only_the_shared_role_blocks_and_merges_contacts_and_both_are_audited() {
+    let (rig, bert) = (super::rig().await, agent("bert"));
+    start_for(&rig, "eve", QUEUE).await;
+    for (role, status) in [("agent", 403), (SHARED_INBOX_AGENT, 200)] {
+        set_bert(&rig, role, QUEUE);
+        let created = rig.post("/v1/contacts", &bert, json!({"fields": {"name": role}})).await;
+        let duplicate = json!({"merged_id": created.ok()["customer"]});
+        for (method, action, body) in [
+            ("PUT", "block", json!({})),
+            ("DELETE", "block", json!({})),
+            ("POST", "merge", duplicate.clone()),
+            ("POST", "unmerge", duplicate),
+        ] {
+            let reply = rig
+                .call(method, &format!("/v1/contacts/eve/{action}"), &bert, body)
+                .await;
+            assert_eq!(reply.status, status, "{role}: {method} {action}: {}", reply.text);
+        }
+    }
+    let audit = format!("/v1/admin/tenants/{OWN_TENANT}/audit");
+    let log = rig.admin("GET", &audit, None).await.text;
+    for expected in ["blocklist", r#""merge_contacts""#, "unmerge_contacts"] {
+        assert!(log.contains(expected), "{expected}: {log}");
+    }
+}
+
+#[tokio::test]
+async fn an_agents_merge_reaches_neither_another_queue_nor_another_account() {
+    let (rig, bert, sales) = (super::rig().await, agent("bert"), QueueId(8));
+    let settings = QueueSettings::named("sales");
+    rig.run(OWN_TENANT, Command::PutQueue { queue: sales, settings });
+    for (customer, queue) in [("eve", QUEUE), ("ann", QUEUE), ("sal", sales)] {
+        start_for(&rig, customer, queue).await;
+    }
+    set_bert(&rig, SHARED_INBOX_AGENT, QUEUE);
+    for (other, status) in [("sal", 404), ("ann", 403)] {
+        let merge = json!({"merged_id": other});
+        assert_eq!(rig.post("/v1/contacts/eve/merge", &bert, merge).await.status, status);
+    }
+    let hidden = rig.call("PUT", "/v1/contacts/sal/block", &bert, json!({})).await;
+    assert_eq!(hidden.status, 404);
+}
+
 #[tokio::test]
 async fn a_shared_inbox_does_not_bypass_routing() {
     let rig = super::rig().await;

@@ -1,6 +1,7 @@
 import type { ComponentType } from "react";
 import { CustomerDialog } from "./CustomerDialog";
 import { ChannelDialog, EmailTranscriptDialog, ExternalDialog, HealthDialog } from "./channels";
+import { BlockDialog, MergeContactDialog } from "./contact";
 import { ResolveDialog, SpamDialog, SubjectDialog, SummaryDialog } from "./details";
 import { FindDialog } from "./FindDialog";
 import type { ConversationDialogProps } from "./FormDialog";
@@ -22,6 +23,8 @@ const DIALOGS = {
   find: FindDialog,
   merge: MergeDialog,
   customer: CustomerDialog,
+  mergeContact: MergeContactDialog,
+  block: BlockDialog,
 } satisfies Record<string, ComponentType<ConversationDialogProps>>;
 
 export type DialogName = keyof typeof DIALOGS;

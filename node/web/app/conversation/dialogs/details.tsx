@@ -3,7 +3,7 @@ import { useState } from "react";
 import { api, customerName, displayName, unwrap, updateConversation, useResources } from "@/data";
 import { t } from "@/i18n";
 import { Radio, RadioGroup, TextField } from "@/ui";
-import { isInternal, isPhoneCall } from "../access";
+import { isLive, isPhoneCall } from "../access";
 import { applyUpdate, finishWrapUp, resolve, updateWithUndo } from "../operations";
 import { pathOf, useQueueResources } from "../queries";
 import { type ConversationDialogProps, FormDialog } from "./FormDialog";
@@ -38,7 +38,7 @@ export function ResolveDialog({ conversation: current, onClose }: ConversationDi
   const dispositions = useQueueResources("disposition", current);
   const [choice, setChoice] = useState(current.disposition ?? "");
   const [summary, setSummary] = useState(summaryOf(current));
-  const live = current.live && !isInternal(current);
+  const live = isLive(current);
   const [shownFields] = useState(current.fields);
   const missing = useResources("conversation_field")
     .data?.filter(({ name, resource }) => resource.required && (shownFields?.[name] ?? "") === "")

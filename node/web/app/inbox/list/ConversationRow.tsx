@@ -3,6 +3,7 @@ import clsx from "clsx";
 import { memo } from "react";
 import { mostUrgentTarget, SlaCountdown } from "@/conversation/SlaCountdown";
 import { customerName, serverNow, useNames } from "@/data";
+import { shownChannel } from "@/data/callMarker";
 import { t } from "@/i18n";
 import {
   Avatar,
@@ -31,7 +32,8 @@ function Deadline({ conversation, isAlwaysShown }: { conversation: Conversation;
 /** A conversation in the list. `sort` is the list's order, whose value the row shows. */
 export const ConversationRow = memo(function ConversationRow({ sort, ...props }: RowProps & { sort: string }) {
   const { conversation, isCurrent, isSelected } = props;
-  const { channel, subject, priority, started_at_ms } = conversation;
+  const { subject, priority, started_at_ms } = conversation;
+  const channel = shownChannel(conversation);
   const assignee = useNames().assigneeName(conversation);
   const { isUnread, link, checkbox } = useRow(props);
   const sortedTime = { started: started_at_ms, updated: conversation.updated_at_ms }[sort];

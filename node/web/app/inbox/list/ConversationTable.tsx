@@ -5,6 +5,7 @@ import { ArrowDown, ArrowUp } from "lucide-react";
 import { type KeyboardEventHandler, memo } from "react";
 import { mostUrgentTarget, SlaCountdown } from "@/conversation/SlaCountdown";
 import { customerName, useNames } from "@/data";
+import { shownChannel } from "@/data/callMarker";
 import { type MessageKey, t } from "@/i18n";
 import {
   Avatar,
@@ -45,7 +46,8 @@ function restoreFocus(button: HTMLElement | null) {
 
 const Cells = memo(function Cells(props: RowProps) {
   const { conversation } = props;
-  const { channel, subject, queue, priority, started_at_ms } = conversation;
+  const { subject, queue, priority, started_at_ms } = conversation;
+  const channel = shownChannel(conversation);
   const { isUnread, link, checkbox } = useRow(props);
   const { queueName, assigneeName } = useNames();
   const assignee = assigneeName(conversation);

@@ -5,7 +5,7 @@ import { Fragment, lazy, type ReactNode, useState } from "react";
 import { useReadNotifications } from "@/agent/notifications";
 import { CallControls } from "@/calls";
 import { CobrowseButton } from "@/calls/cobrowse/CobrowseButton";
-import { accessTo, isInternal } from "@/conversation/access";
+import { accessTo, isLive } from "@/conversation/access";
 import { CallBadge } from "@/conversation/CallBadge";
 import { loadFollowing } from "@/conversation/following";
 import { attempt, updateWithUndo } from "@/conversation/operations";
@@ -13,6 +13,7 @@ import { SnoozeMenu } from "@/conversation/pickers";
 import { mostUrgentTarget, SlaCountdown } from "@/conversation/SlaCountdown";
 import { setAside } from "@/conversation/unseen";
 import { command, customerName, nextStep, serverNow, useSession } from "@/data";
+import { shownChannel } from "@/data/callMarker";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import { Isolated } from "@/navigation/Isolated";
@@ -59,7 +60,8 @@ export function Header({ conversation, isActive, start, end }: HeaderProps) {
   useReadNotifications(conversation.conversation, isActive);
   const runPrimary = useMutation({ mutationFn: async () => primary?.run() });
   const { canUpdate, isHost, lock } = accessTo(conversation, session);
-  const { number, subject, channel, epoch, live } = conversation;
+  const { number, subject, epoch, live } = conversation;
+  const channel = shownChannel(conversation);
   const name = customerName(conversation);
   const slaTarget = mostUrgentTarget(conversation);
   const menu = sections
@@ -168,7 +170,7 @@ export function Header({ conversation, isActive, start, end }: HeaderProps) {
           {subject ?? channelLabel(channel)}
         </button>
         {!isPrinting && <Viewers conversationId={conversation.conversation} />}
-        {live && conversation.status === "open" && !conversation.customer_present && !isInternal(conversation) && (
+        {isLive(conversation) && conversation.status === "open" && !conversation.customer_present && (
           <Badge>{t("conversation.customerAway")}</Badge>
         )}
         <CallBadge conversation={conversation} />

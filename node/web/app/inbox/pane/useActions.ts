@@ -4,6 +4,7 @@ import {
   Activity,
   AlarmClock,
   ArrowLeftRight,
+  Ban,
   Bell,
   BellOff,
   Check,
@@ -34,7 +35,7 @@ import {
   UserRoundPlus,
   UsersRound,
 } from "lucide-react";
-import { accessTo, isInternal } from "@/conversation/access";
+import { accessTo, isLive } from "@/conversation/access";
 import { claim } from "@/conversation/claim";
 import type { DialogName } from "@/conversation/dialogs/ConversationDialog";
 import { waitForSends } from "@/conversation/drafts/pending";
@@ -88,8 +89,7 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
   const accounts = useChannelAccounts().data ?? [];
   const hasDispositions = useQueueResources("disposition", current).length > 0;
   const { conversation, number, status, spam, quarantine, assignee } = current;
-  // Nobody is waiting in an internal ticket, whatever its channel.
-  const live = current.live && !isInternal(current);
+  const live = isLive(current);
   const readsContacts = useCan("contacts:read");
   const { canUpdate, canSupervise, isHost, role } = access;
   const isFollowing = useIsFollowing(conversation);
@@ -165,6 +165,7 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
         !current.merged_into &&
         (isResolved || !isCall) &&
         action("customer", UserRoundPen, "customer"),
+      readsContacts && action("mergeContact", UsersRound, "mergeContact"),
     ],
     [
       reviews && isResolved && assignee && action("review", ClipboardCheck, review),
@@ -183,6 +184,7 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
       canUpdate && quarantine && action("release", ShieldCheck, release),
       canUpdate && !spam && action("spam", ShieldAlert, live && !isResolved ? "spam" : markSpam),
       canUpdate && spam && action("notSpam", ShieldCheck, reopen),
+      readsContacts && action("block", Ban, "block"),
     ],
   ].map((section) => section.flatMap((item) => item || []));
 

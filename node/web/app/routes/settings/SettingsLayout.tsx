@@ -1,6 +1,6 @@
 import { useMatch, useNavigate } from "@tanstack/react-router";
 import { type ReactElement, Suspense, useEffect } from "react";
-import { useIsListed, useSession } from "@/data";
+import { useAdministrators, useIsListed, useSession } from "@/data";
 import { ModuleNotice, SettingsPage } from "@/forms";
 import { t } from "@/i18n";
 import styles from "@/navigation/AreaLayout.module.css";
@@ -11,7 +11,7 @@ import { useAccessReview } from "@/settings/security/accessReview";
 import { Banner, ErrorBoundary, LinkButton, useIsPhone } from "@/ui";
 import { Navigation } from "./Navigation";
 import { Overview } from "./Overview";
-import { allowedPages, PAGES } from "./pages";
+import { allowedPages, isViewOnly, PAGES } from "./pages";
 
 /** The navigation and the current page of Settings or Automation. A phone shows one of the two at a time. */
 export function SettingsLayout(): ReactElement {
@@ -20,6 +20,7 @@ export function SettingsLayout(): ReactElement {
   const area = match.pathname.startsWith("/automation") ? "automation" : "settings";
   const [id, ...segments] = ((match.params as { _splat?: string })._splat ?? "").split("/").filter(Boolean);
   const session = useSession();
+  const names = useAdministrators();
   const navigate = useNavigate();
   const isPhone = useIsPhone();
   const toReview = useAccessReview().data?.items.length ?? 0;
@@ -88,6 +89,11 @@ export function SettingsLayout(): ReactElement {
             }
           >
             {t("settings.review.notice", { count: toReview })}
+          </Banner>
+        )}
+        {page && allowed.includes(page) && isViewOnly(page, session) && (
+          <Banner tone="neutral" className={styles.notice}>
+            {t("settings.readOnly.ask", { names })}
           </Banner>
         )}
         <ModuleNotice module={page?.module} />

@@ -185,6 +185,20 @@ export const PAGES = {
   ],
 };
 
+const SENDS: Permission[] = ["settings:write", "campaigns:send"];
+const EDITED_WITH: Partial<Record<Page["id"], Permission[]>> = {
+  campaigns: SENDS,
+  "call-campaigns": SENDS,
+  retention: ["data:erase"],
+};
+
+/** Returns whether the user can change nothing on a page that they can open. */
+export function isViewOnly({ id, needs }: Page, { permissions }: Session): boolean {
+  const usual: Permission[] =
+    needs === READ ? WRITE : needs === CONTENT ? ["content:write"] : needs === MEMBERS ? ["members:write"] : needs;
+  return !(EDITED_WITH[id] ?? usual).some((permission) => permissions.includes(permission));
+}
+
 export type Area = keyof typeof PAGES;
 
 /** The icons of the areas of Settings. */

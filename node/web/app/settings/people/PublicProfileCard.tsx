@@ -1,10 +1,11 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useMutation, useQuery, useQueryClient } from "@tanstack/react-query";
+import { useBlocker } from "@tanstack/react-router";
 import { useState } from "react";
 import { api, errorMessage, unwrap, useCan } from "@/data";
-import { Actions, ImageField, inWorkspace, Loaded } from "@/forms";
+import { ImageField, inWorkspace, Loaded } from "@/forms";
 import { t } from "@/i18n";
-import { Button, Card, Form, TextField, toast } from "@/ui";
+import { Card, Form, TextField, toast } from "@/ui";
 
 type Changes = Schemas["AgentProfileUpdate"];
 
@@ -18,23 +19,36 @@ export function PublicProfileCard({ agent, isOwn }: { agent: string; isOwn?: boo
     queryFn: () => unwrap(api.GET("/v1/agents/{agent}/profile", { params: { path: { agent } } })),
   });
   const [name, setName] = useState<string>();
-  const { mutate, isPending } = useMutation({
+  const { mutate, isPending, variables } = useMutation({
+    // The name and the photo are saved in turn, so that the last response has both.
+    scope: { id: `agent-profile:${agent}` },
     mutationFn: (body: Changes) =>
       isOwn
         ? unwrap(api.PATCH("/v1/me/profile", { body }))
         : unwrap(api.PATCH("/v1/admin/tenants/{tenant}/agents/{agent}/profile", { ...inWorkspace({ agent }), body })),
     onSuccess(profile, changes) {
       client.setQueryData(queryKey, profile);
-      if ("display_name" in changes) setName(undefined);
+      setName((typed) => (typed === changes.display_name ? undefined : typed));
       toast.success(t("settings.profile.saved"));
     },
     onError: (error) => toast.error(errorMessage(error)),
+  });
+  function saveName() {
+    if (name !== undefined && !(isPending && variables?.display_name === name)) mutate({ display_name: name });
+  }
+  // The browser's Back button leaves the field without a blur, and a reload must ask first.
+  useBlocker({
+    disabled: name === undefined,
+    shouldBlockFn() {
+      saveName();
+      return false;
+    },
   });
   return (
     <Card title={t("settings.profile")} description={t("settings.profile.hint")}>
       <Loaded query={query}>
         {(profile) => (
-          <Form onSubmit={() => mutate({ display_name: name })}>
+          <Form onSubmit={saveName}>
             <ImageField
               isPortrait
               label={t("settings.profile.photo")}
@@ -47,15 +61,10 @@ export function PublicProfileCard({ agent, isOwn }: { agent: string; isOwn?: boo
               maxLength={64}
               isReadOnly={!canEdit}
               value={name ?? profile.name ?? ""}
+              description={canEdit ? t("settings.profile.name.hint") : undefined}
               onChange={setName}
+              onBlur={saveName}
             />
-            {name !== undefined && (
-              <Actions>
-                <Button type="submit" isPending={isPending}>
-                  {t("settings.profile.save")}
-                </Button>
-              </Actions>
-            )}
           </Form>
         )}
       </Loaded>

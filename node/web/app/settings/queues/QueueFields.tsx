@@ -13,6 +13,8 @@ interface QueueProps {
 
 /** Sets a queue's hours. The API's default would reject customers after hours, so the first schedule keeps them waiting. */
 export function withCalendar(queue: Queue, calendar: string | undefined): Queue {
+  // Without hours the queue never closes, and the server warns about any choice but the default.
+  if (!calendar && queue.when_closed === "wait") return { ...queue, calendar, when_closed: "reject" };
   const wouldReject = calendar && !queue.calendar && queue.when_closed === "reject";
   return { ...queue, calendar, when_closed: wouldReject ? "wait" : queue.when_closed };
 }

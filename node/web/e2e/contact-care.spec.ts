@@ -1,0 +1,51 @@
+// What an agent does about a contact from a conversation, logged calls and read-only settings.
+
+import { checkScreen, expect, test } from "./support";
+import { agentInbox } from "./support/inbox";
+
+test("an agent blocks a sender and merges a duplicate from the conversation", async ({ workspace, mia, open }) => {
+  const email = await workspace.email({ subject: "Cheap watches", text: "Buy now." });
+  await mia.update(email.id, { assignee: await mia.id() });
+  await mia.post("/v1/contacts", { fields: { name: "Otto Falk" } });
+  const ui = agentInbox(await open(mia, email.path));
+  async function choose(name: string) {
+    await ui.button("More actions").click();
+    await ui.page.getByRole("menuitem", { name }).click();
+  }
+  await choose("Block sender");
+  await checkScreen(ui.page, "block-sender");
+  await ui.submit("Block");
+  await choose("Block sender");
+  await ui.submit("Unblock");
+
+  await choose("Merge with another contact");
+  await ui.dialog.getByRole("button", { name: /^Merge with/ }).click();
+  await ui.page.keyboard.type("Otto");
+  await ui.option("Otto").click();
+  await expect(ui.dialog).toHaveCount(1);
+  await ui.submit("Merge");
+  await expect(ui.page.getByText("Contacts merged").first()).toBeVisible();
+});
+
+test("a logged phone call is not a live chat", async ({ mia, open }) => {
+  await mia.post("/v1/contacts", { fields: { name: "Otto Falk" } });
+  const ui = agentInbox(await open(mia));
+  await ui.page.getByRole("button", { name: "New conversation" }).click();
+  await ui.dialog.getByRole("tab", { name: "Log a ticket" }).click();
+  await ui.dialog.getByRole("button", { name: /^Contact/ }).click();
+  await ui.page.keyboard.type("Otto");
+  await ui.option("Otto").click();
+  await expect(ui.dialog).toHaveCount(1);
+  await ui.dialog.getByRole("textbox", { name: "Internal note" }).fill("He wants a price list.");
+  await ui.dialog.getByText("This was a phone call").click();
+  await ui.submit("Create ticket");
+  await expect(ui.pane.locator('[data-channel="phone"]').first()).toBeVisible();
+  await expect(ui.pane).toContainText("A reply cannot reach Otto Falk");
+  await checkScreen(ui.page, "logged-call");
+});
+
+test("a read-only settings page says whom to ask", async ({ sue, open }) => {
+  const page = await open(sue, "/settings/webhooks", { account: true });
+  await expect(page.getByText(/^Your role can only view these settings\. Ask /)).toBeVisible();
+  await checkScreen(page, "view-only");
+});

@@ -158,6 +158,7 @@ const ADDED: &[(&str, &[&str], u16)] = &[
     ("widget", &["file_max_mib"], 2),
     ("widget", &["file_types"], 2),
     ("widget", &["languages"], 2),
+    ("widget", &["notice"], 2),
     ("widget", &["proactive_messages", "targeting"], 2),
     ("widget", &["segments"], 2),
     ("widget", &["targeting"], 2),

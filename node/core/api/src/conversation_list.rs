@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use axum::extract::Query;
 use engine::http::input::{optional_integer, page_limit};
-use engine::notifications::followed_by;
+use engine::notifications::{followed_by, starred_by};
 use engine::query::{
     self, AssigneeFilter, Direction, FoundConversations, RowSummary, SearchCriteria, Sort, SortKey, TimeBounds,
 };
@@ -32,6 +32,8 @@ pub(crate) use self::topic::TOPIC;
 
 /// The maximum number of tags in a filter.
 const TAGS_MAX: usize = 20;
+/// The maximum number of conversations in `ids`.
+const IDS_MAX: usize = 100;
 
 /// The value by which conversations are sorted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, ToSchema)]
@@ -92,6 +94,12 @@ pub struct ConversationListParams {
     /// of 500, starting with those that you followed last.
     #[param(pattern = "^me$")]
     pub following: Option<String>,
+    /// Set to `me` for the conversations that you have starred. It has the same limit as `following`.
+    #[param(pattern = "^me$")]
+    pub starred: Option<String>,
+    /// A comma-separated list of up to 100 conversation IDs, or `none` for an empty list.
+    #[param(pattern = "^(none|conv_[0-9a-zA-Z]+(,conv_[0-9a-zA-Z]+)*)$")]
+    pub ids: Option<String>,
     /// Whether to return spam instead of other conversations. Defaults to `false`, except that `number` finds both.
     pub spam: Option<bool>,
     /// Whether to return quarantined email instead of other conversations. It has the same default as `spam`.
@@ -195,6 +203,16 @@ fn enum_list<T: DeserializeOwned + Ord>(parameter: &str, list: Option<&str>) -> 
     values.sort_unstable();
     values.dedup();
     Ok(values)
+}
+
+/// Parses the `ids` parameter.
+fn id_list(list: &str) -> Result<Vec<ConversationId>, Problem> {
+    if list == "none" {
+        return Ok(Vec::new());
+    }
+    let ids: Option<Vec<ConversationId>> = list.split(',').map(|id| id.parse().ok()).collect();
+    ids.filter(|ids| ids.len() <= IDS_MAX)
+        .ok_or_else(|| bad_parameter(format!("`ids` must be `none`, or up to {IDS_MAX} conversation IDs")))
 }
 
 /// Parses a parameter whose only value is `me`.
@@ -340,6 +358,12 @@ impl ConversationListParams {
         }
         if let Some(agent) = own_agent("following", self.following.as_deref(), identity)? {
             criteria.require_one_of(&Box::pin(followed_by(state, identity.tenant, agent)).await?);
+        }
+        if let Some(agent) = own_agent("starred", self.starred.as_deref(), identity)? {
+            criteria.require_one_of(&Box::pin(starred_by(state, identity.tenant, agent)).await?);
+        }
+        if let Some(list) = &self.ids {
+            criteria.require_one_of(&id_list(list)?);
         }
         Ok(criteria)
     }

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use axum::extract::State;
 use engine::executor::list_resources;
 use engine::http::caller::Staff;
+use engine::notifications::starred_by;
 use engine::query::SearchCriteria;
 use engine::service::scope::{open_scope, served_queues};
 use engine::{AppState, Reply, query, routes};
@@ -31,6 +32,8 @@ use crate::directory::{queues, resource_names};
 
 /// The most views that one request counts. Queues come last, because a tenant can have thousands.
 const COUNTED_MAX: usize = 250;
+/// The most IDs in [`View::conversations`].
+const STARS_MAX: usize = 500;
 
 /// A query parameter of the conversation list, as (name, value).
 type Parameter = (&'static str, &'static str);
@@ -38,7 +41,7 @@ type Parameter = (&'static str, &'static str);
 const ACTIVE: Parameter = ("status", "open,pending");
 
 /// The ID, name and filter of each built-in view.
-const BUILT_IN: [(&str, &str, &[Parameter]); 8] = [
+const BUILT_IN: [(&str, &str, &[Parameter]); 9] = [
     ("mine", "Mine", &[ACTIVE, ("assignee", "me")]),
     ("unassigned", "Unassigned", &[ACTIVE, ("assignee", "none")]),
     ("mentions", "Mentions", &[("mentioned", "me")]),
@@ -47,6 +50,7 @@ const BUILT_IN: [(&str, &str, &[Parameter]); 8] = [
         "Following",
         &[("status", "open,pending,snoozed"), ("following", "me")],
     ),
+    ("starred", "Starred", &[("starred", "me")]),
     ("snoozed", "Snoozed", &[("status", "snoozed")]),
     ("all", "All", &[ACTIVE]),
     ("resolved", "Resolved", &[("status", "resolved")]),
@@ -113,6 +117,13 @@ async fn views_of(state: &AppState, identity: &Identity) -> Result<Vec<View>, Pr
     for (id, name, filter) in BUILT_IN {
         if identity.agent().is_some() || filter.iter().all(|(_, value)| *value != "me") {
             views.push(View::fixed(ViewKind::BuiltIn, id.to_owned(), name, filter));
+        }
+    }
+    if let Some(agent) = identity.agent() {
+        let mut stars = Box::pin(starred_by(state, tenant, agent)).await?;
+        stars.truncate(STARS_MAX);
+        if let Some(view) = views.iter_mut().find(|view| view.id == "starred") {
+            view.conversations = Some(stars);
         }
     }
     if state.query(tenant, query::HasSlas).await? {

@@ -37,7 +37,8 @@ use crate::service::records::{Batch, Collection, KeyRange};
 
 /// The notices that have not reached their recipients yet. A key starts with the [`outbox_time`] at which it is due.
 pub const OUTBOX: Collection<Notice> = Collection::new("notifications.outbox");
-/// An index of the conversations that each member follows, by [`followed_key`]. The `notifications` feature writes it.
+/// The conversations that each member follows or has starred, by [`followed_key`] and [`starred_key`]. A write updates
+/// the member's views. The `notifications` feature writes it.
 pub const FOLLOWED: Collection<()> = Collection::new(FOLLOWED_COLLECTION);
 
 /// What a member of staff is notified of.
@@ -195,9 +196,29 @@ pub fn followed_key(agent: AgentId, conversation: ConversationId) -> String {
 /// # Errors
 /// Fails if the cluster is unavailable.
 pub async fn followed_by(state: &AppState, tenant: TenantId, agent: AgentId) -> Result<Vec<ConversationId>, Problem> {
-    let (store, range) = (state.records(tenant), KeyRange::prefix(format!("{agent}/")));
+    listed_under(state, tenant, format!("{agent}/")).await
+}
+
+/// Returns the key in [`FOLLOWED`] that exists while `agent` has starred `conversation`.
+pub fn starred_key(agent: AgentId, conversation: ConversationId) -> String {
+    format!("{agent}/starred/{conversation}")
+}
+
+/// Like [`followed_by`], for the conversations that `agent` has starred.
+///
+/// # Errors
+/// Fails if the cluster is unavailable.
+pub async fn starred_by(state: &AppState, tenant: TenantId, agent: AgentId) -> Result<Vec<ConversationId>, Problem> {
+    listed_under(state, tenant, format!("{agent}/starred/")).await
+}
+
+/// Returns the IDs that directly follow `prefix` in a key, newest first.
+async fn listed_under(state: &AppState, tenant: TenantId, prefix: String) -> Result<Vec<ConversationId>, Problem> {
+    let (store, range) = (state.records(tenant), KeyRange::prefix(prefix.clone()));
     let mut keys = store.keys(FOLLOWED, range).await?;
     keys.sort_unstable_by_key(|(_, version)| Reverse(*version));
-    let ids = keys.iter().filter_map(|(key, _)| key.split_once('/')?.1.parse().ok());
+    let ids = keys
+        .iter()
+        .filter_map(|(key, _)| key.strip_prefix(prefix.as_str())?.parse().ok());
     Ok(ids.collect())
 }

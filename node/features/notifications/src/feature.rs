@@ -28,7 +28,7 @@ impl Feature for NotificationsFeature {
     fn stored_kinds(&self) -> Vec<StoredKind> {
         let of_staff =
             |name, period| StoredKind::internal_records(name, About::Staff).kept_for(Retention::Other(period));
-        let followers = || About::Conversation(Export::Withheld("the employees who follow a conversation"));
+        let followers = || About::Conversation(Export::Withheld("the employees who follow or star a conversation"));
         vec![
             of_staff(OUTBOX.name(), "Until they are delivered"),
             of_staff(DUE.name(), "Until they are delivered"),

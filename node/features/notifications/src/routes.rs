@@ -10,7 +10,7 @@ use axum::http::StatusCode;
 use channels::push::web::are_valid_keys;
 use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, PathParams, QueryParams};
-use engine::notifications::NotificationKind;
+use engine::notifications::{FOLLOWED, NotificationKind, starred_key};
 use engine::service::records::{Batch, RecordStore, retry_on_conflict};
 use engine::service::workspace;
 use engine::watch::{Interest, Items, Loaded, Source, Topic, WatchRequest};
@@ -54,6 +54,8 @@ pub(crate) fn router() -> OpenApiRouter<AppState> {
         .routes(routes!(list_followers))
         .routes(routes!(add_follower))
         .routes(routes!(remove_follower))
+        .routes(routes!(add_star))
+        .routes(routes!(remove_star))
 }
 
 /// A notification of a member.
@@ -749,4 +751,60 @@ async fn remove_follower(
     PathParams((conversation, agent)): PathParams<(ConversationId, AgentId)>,
 ) -> Reply<ConversationFollowers> {
     Box::pin(set_follower(&state, &identity, conversation, agent, false)).await
+}
+
+async fn set_star(
+    state: &AppState,
+    identity: &Identity,
+    conversation: ConversationId,
+    is_starred: bool,
+) -> Result<StatusCode, Problem> {
+    let key = starred_key(own_agent(identity)?, conversation);
+    state.authorize(identity, Action::Read, conversation).await?;
+    let mut batch = Batch::default();
+    match is_starred {
+        true => batch.put_for_conversation(FOLLOWED, &key, &(), conversation),
+        false => batch.delete(FOLLOWED, &key),
+    };
+    state.records(identity.tenant).commit(batch).await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+/// Stars a conversation.
+///
+/// Only you see the star, and it causes no notifications. List your starred conversations with `starred=me`.
+///
+/// # Errors
+/// Returns `unknown_conversation` (404) if you may not see it.
+#[utoipa::path(
+    put, path = "/v1/conversations/{conversation}/star", tag = "conversations", request_body = EmptyNotificationRequest,
+    params(("conversation" = String, Path, description = "The conversation ID (`conv_…`)")),
+    responses((status = 204, description = "The conversation is starred")),
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("none")))
+)]
+async fn add_star(
+    State(state): State<AppState>,
+    Caller(identity): Caller,
+    PathParams(conversation): PathParams<ConversationId>,
+    JsonBody(EmptyNotificationRequest {}): JsonBody<EmptyNotificationRequest>,
+) -> Result<StatusCode, Problem> {
+    Box::pin(set_star(&state, &identity, conversation, true)).await
+}
+
+/// Removes your star from a conversation.
+///
+/// # Errors
+/// Returns `unknown_conversation` (404) if you may not see it.
+#[utoipa::path(
+    delete, path = "/v1/conversations/{conversation}/star", tag = "conversations",
+    params(("conversation" = String, Path, description = "The conversation ID (`conv_…`)")),
+    responses((status = 204, description = "The conversation is not starred")),
+    extensions(("x-permission" = json!("staff")), ("x-audit" = json!("none")))
+)]
+async fn remove_star(
+    State(state): State<AppState>,
+    Caller(identity): Caller,
+    PathParams(conversation): PathParams<ConversationId>,
+) -> Result<StatusCode, Problem> {
+    Box::pin(set_star(&state, &identity, conversation, false)).await
 }

@@ -630,6 +630,20 @@ async fn the_following_view_has_what_the_member_follows() {
 }
 
 #[tokio::test]
+async fn a_star_is_personal_and_does_not_follow() {
+    let (fixture, sue) = (Fixture::new().await, supervisor());
+    let rig = &fixture.rig;
+    let id = rig.waiting_conversation().await;
+    let (star, list) = (format!("/v1/conversations/{id}/star"), "/v1/conversations?starred=me");
+    assert_eq!(rig.call("PUT", &star, &sue, json!({})).await.status, 204);
+    assert_eq!(rig.get(list, &sue).await.ok()["total"], 1);
+    assert_eq!(rig.get(list, &agent("aiko")).await.ok()["total"], 0);
+    assert!(fixture.followed(&sue).await.is_empty());
+    assert_eq!(rig.call("DELETE", &star, &sue, json!(null)).await.status, 204);
+    assert_eq!(rig.get(list, &sue).await.ok()["total"], 0);
+}
+
+#[tokio::test]
 async fn an_offer_is_pushed_unless_a_tab_shows_it_or_it_has_ended() {
     for (case, pushes) in [("unseen", 1), ("shown", 0), ("accepted", 0), ("no device", 0)] {
         let (fixture, aiko) = (Fixture::new().await, agent("aiko"));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use engine::AppState;
 use engine::query::SearchCriteria;
 use protocol::access::{Identity, Permission};
-use routing::ids::ViewId;
+use routing::ids::{ConversationId, ViewId};
 use routing::settings::saved_views::SavedView;
 use runtime::problem::Problem;
 use serde::Serialize;
@@ -16,8 +16,8 @@ use crate::conversation_list::{ConversationListParams, search_text};
 /// A named filter for the conversation list.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct View {
-    /// The view's ID: `mine`, `unassigned`, `mentions`, `following`, `snoozed`, `all`, `resolved`, `spam`, `quarantine`,
-    /// `sla-at-risk`, `queue-ID`, `team-NAME`, `channel-NAME`, or the generated ID of a saved view.
+    /// The view's ID: `mine`, `unassigned`, `mentions`, `following`, `starred`, `snoozed`, `all`, `resolved`, `spam`,
+    /// `quarantine`, `sla-at-risk`, `queue-ID`, `team-NAME`, `channel-NAME`, or the generated ID of a saved view.
     pub id: String,
     /// The origin of the view.
     pub kind: ViewKind,
@@ -33,6 +33,9 @@ pub struct View {
     /// conversations, or cannot be counted at the moment.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub count: Option<u64>,
+    /// The 500 conversations that the caller starred last. Only the view `starred` has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub conversations: Option<Vec<ConversationId>>,
 }
 
 /// The origin of a view.
@@ -65,6 +68,7 @@ impl View {
             shared: true,
             editable: false,
             count: None,
+            conversations: None,
         }
     }
 
@@ -77,6 +81,7 @@ impl View {
             shared: saved.shared,
             editable: identity.agent().is_some() && (!saved.shared || identity.has(Permission::ContentWrite)),
             count: None,
+            conversations: None,
         }
     }
 }

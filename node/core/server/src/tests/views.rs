@@ -78,6 +78,17 @@ async fn counts_match_the_lists_that_the_caller_sees() {
 }
 
 #[tokio::test]
+async fn a_list_can_be_limited_to_ids() {
+    let (rig, sue) = (staffed_rig().await, supervisor());
+    let id = start(&rig, "ann").await;
+    start(&rig, "bob").await;
+    assert_eq!(numbers(&rig, &sue, &format!("ids={id}")).await, [1]);
+    assert!(numbers(&rig, &sue, "ids=none").await.is_empty());
+    let refused = rig.get("/v1/conversations?ids=1", &sue).await;
+    assert_eq!(refused.problem(), (400, "bad_parameter"));
+}
+
+#[tokio::test]
 async fn an_export_has_the_rows_of_the_list_and_is_audited_with_their_number() {
     let rig = staffed_rig().await;
     let id = start(&rig, "ann").await;

@@ -177,6 +177,7 @@ test("email says that it cannot be recalled, and an agent asks for a redaction",
   await checkScreen(ui.page, "ask-to-redact");
   await ui.submit("Ask");
   await expect(ui.log).toContainText("@Sue Okafor Please redact");
+  await expect(ui.log.getByRole("link", { name: "message in #" })).toHaveAttribute("href", /#message-\d+$/);
   await expect.poll(async () => (await sue.get<{ mentions: unknown[] }>("/v1/me/mentions")).mentions).toHaveLength(1);
 });
 

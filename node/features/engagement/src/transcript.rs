@@ -81,6 +81,8 @@ struct TranscriptParams {
     time_zone: Option<String>,
     /// The name of the widget whose title names the business. Defaults to the sender name of the first mailbox.
     widget: Option<String>,
+    /// Whether to show the customer's name instead of "You". It applies only to staff. Defaults to `false`.
+    with_name: Option<bool>,
 }
 
 /// A request to email a transcript to the customer.
@@ -237,7 +239,8 @@ async fn download_transcript(
             .await?;
     }
     let brand = brand(&state, identity.tenant, &params).await?;
-    let source = Source::load(&state, identity.tenant, view, false).await?;
+    let with_contact = params.with_name == Some(true) && identity.customer().is_none();
+    let source = Source::load(&state, identity.tenant, view, with_contact).await?;
     let transcript = source.transcript(&brand, params.language.as_deref(), params.time_zone.as_deref());
     Ok(transcript.to_text())
 }

@@ -1,5 +1,5 @@
 import type { Conversation } from "@kaiwa/sdk";
-import { Ear, Forward, LayoutTemplate, Lock, Reply, Split } from "lucide-react";
+import { Ear, Forward, LayoutTemplate, Lock, Reply, Share2, Split } from "lucide-react";
 import { type ReactNode, type Ref, Suspense, useImperativeHandle, useRef, useState } from "react";
 import { Tab, TabList, TabPanel, Tabs } from "react-aria-components";
 import { accessTo } from "@/conversation/access";
@@ -12,8 +12,9 @@ import { hasLeftChat, useChannelAccounts, useEmailedFrom } from "@/conversation/
 import { customerName, useNames, useSession } from "@/data";
 import { t, withCatalogs } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
+import { Isolated } from "@/navigation/Isolated";
 import { lazyPage } from "@/navigation/lazyPage";
-import { BesideTabs, Button, channelLabel, ErrorBoundary, formatDateTime, useNow } from "@/ui";
+import { BesideTabs, Button, channelLabel, ErrorBoundary, formatDateTime, IconButton, useNow } from "@/ui";
 import styles from "./Composer.module.css";
 import { DraftEditor } from "./DraftEditor";
 import { ConversationEmail } from "./email/ConversationEmail";
@@ -23,6 +24,7 @@ import { useTemplates } from "./templates/queries";
 import { TemplateDialog } from "./templates/TemplateDialog";
 
 const FollowUpNotice = lazyPage(() => withCatalogs(import("./FollowUpNotice"), "followUp"), "FollowUpNotice");
+const ShareDraftDialog = lazyPage(() => import("./ShareDraftDialog"), "ShareDraftDialog");
 
 const ICONS = { reply: Reply, note: Lock, whisper: Ear, side: Split };
 const SHORTCUTS = { reply: "r", note: "n", whisper: undefined, side: undefined };
@@ -133,6 +135,20 @@ export function Composer({
     ],
     isActive && templates.isSupported,
   );
+  const [isSharing, setSharing] = useState(false);
+  const share = { label: t("composer.share.title"), icon: Share2 };
+  useCommands(
+    [
+      {
+        ...share,
+        id: "composer.share",
+        group: t("conversation.title"),
+        keywords: t("composer.share.keywords"),
+        run: () => setSharing(true),
+      },
+    ],
+    isActive && access.canReply,
+  );
   useImperativeHandle(ref, () => ({ attach: (files) => stageFiles(id, mode, files, { isEmail: writesEmail }) }));
   const editorProps = { conversation, isBlocked: Boolean(obstacle), wantsFocus };
 
@@ -167,6 +183,11 @@ export function Composer({
           })}
         </TabList>
         {!obstacle && <span className="truncate">{hintFor(mode, named, access, isEmail, emailedFrom)}</span>}
+        {mode === "reply" && drafts.reply === "filled" && (
+          <BesideTabs>
+            <IconButton {...share} size="sm" onPress={() => setSharing(true)} />
+          </BesideTabs>
+        )}
         {(access.canUpdate || access.canClaim) && <BesideTabs>{actions}</BesideTabs>}
       </div>
       <TabPanel key={mode} id={mode}>
@@ -204,6 +225,11 @@ export function Composer({
               onTemplate={mode === "reply" && templates.isSupported && !replyWindow ? chooseTemplate : undefined}
             />
           ))}
+        {isSharing && (
+          <Isolated onError={() => setSharing(false)}>
+            <ShareDraftDialog conversation={conversation} onClose={() => setSharing(false)} />
+          </Isolated>
+        )}
         {isChoosingTemplate && (
           <TemplateDialog conversation={conversation} onClose={() => setChoosingTemplate(false)} />
         )}

@@ -84,16 +84,3 @@ export async function supervise({ conversation }: Conversation, role: Schemas["P
   await ensurePresence("monitoring");
   await command({ type: "join", conversation, role });
 }
-
-/** Saves the transcript, including internal notes, as a text file. */
-export async function downloadTranscript(conversation: Conversation): Promise<void> {
-  const blob = await unwrap(
-    api.GET("/v1/conversations/{conversation}/export", {
-      params: { ...pathOf(conversation), query: { format: "text" } },
-      parseAs: "blob",
-    }),
-  );
-  const href = URL.createObjectURL(blob);
-  Object.assign(document.createElement("a"), { href, download: `conversation-${conversation.number}.txt` }).click();
-  setTimeout(() => URL.revokeObjectURL(href), 60_000);
-}

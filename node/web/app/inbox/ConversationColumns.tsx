@@ -1,5 +1,5 @@
 import clsx from "clsx";
-import { ArrowLeft, MessagesSquare, PanelRight, Pin, PinOff, SearchX } from "lucide-react";
+import { ArrowLeft, Columns2, MessagesSquare, PanelLeftClose, PanelRight, SearchX } from "lucide-react";
 import { memo, type ReactNode, Suspense, useCallback, useDeferredValue, useEffect, useRef, useState } from "react";
 import { CobrowseViewer } from "@/calls/cobrowse/lazy";
 import { useCobrowsing } from "@/calls/cobrowse/state";
@@ -185,8 +185,8 @@ export function ConversationColumns({
   };
   const pinAction = (reference = "") =>
     pins.includes(reference)
-      ? { icon: PinOff, label: t("inbox.unpin"), shortcut: "p" }
-      : { icon: Pin, label: t("inbox.pin"), shortcut: "p" };
+      ? { icon: PanelLeftClose, label: t("inbox.unpin"), shortcut: "p" }
+      : { icon: Columns2, label: t("inbox.pin"), shortcut: "p" };
 
   const group = t("inbox.title");
   useCommands([{ id: "inbox.panel", group, ...panelAction, run: togglePanel }], Boolean(conversation));

@@ -30,7 +30,7 @@ export function ContactDetails({ contact }: { contact: Contact }) {
             <span className={styles.value}>
               <bdi>
                 <Identifier wraps>{address}</Identifier>
-              </bdi>
+              </bdi>{" "}
               <VerificationMark verification={verification} />
             </span>
             <span className={styles.copy}>
@@ -45,7 +45,7 @@ export function ContactDetails({ contact }: { contact: Contact }) {
             <span className={styles.value}>
               <Link to="/companies/$id" params={{ id: company.company }}>
                 {company.name}
-              </Link>
+              </Link>{" "}
               <VerificationMark verification={company.verification} warningOnly />
             </span>
           </li>
@@ -62,8 +62,7 @@ export function ContactDetails({ contact }: { contact: Contact }) {
           {custom.map(([name, value]) => (
             <Property key={name} label={fieldLabel(name)}>
               <span className={styles.value}>
-                {fieldText(value)}
-                <VerificationMark verification={contact.field_verification[name]} warningOnly />
+                {fieldText(value)} <VerificationMark verification={contact.field_verification[name]} warningOnly />
               </span>
             </Property>
           ))}

@@ -1,5 +1,5 @@
 import { Outlet, useLocation } from "@tanstack/react-router";
-import { Printer } from "lucide-react";
+import { Printer, Undo2 } from "lucide-react";
 import { type ReactElement, useEffect } from "react";
 import { ConnectionBanner } from "@/agent";
 import { watchOutbox } from "@/conversation/outbox/watch";
@@ -7,7 +7,7 @@ import { t } from "@/i18n";
 import { listenForShortcuts, useCommands } from "@/navigation/commands";
 import { Isolated } from "@/navigation/Isolated";
 import { CommandMenu } from "@/search/CommandMenu";
-import { printPage } from "@/ui";
+import { printPage, toast } from "@/ui";
 import styles from "./AppShell.module.css";
 import { NavigationRail } from "./NavigationRail";
 import { Offers } from "./Offers";
@@ -29,6 +29,7 @@ export function AppShell(): ReactElement {
   }, []);
   const group = t("shell.group.general");
   useCommands([
+    { id: "undo", label: t("shell.undo"), group, icon: Undo2, shortcut: "z", searchOnly: true, run: toast.undo },
     { id: "print", label: t("ui.print.page"), group, icon: Printer, shortcut: "mod+p", run: () => printPage() },
   ]);
   return (

@@ -60,6 +60,22 @@ interface DialogProps extends OverlayProps {
   onSubmit?: (event: FormEvent<HTMLFormElement>) => void;
 }
 
+/** Ctrl+Enter presses the submit button, wherever the focus is. A rich text editor handles the key itself. */
+function submitOnShortcut(event: Event): void {
+  if (!(event instanceof KeyboardEvent) || event.key !== "Enter" || !(event.ctrlKey || event.metaKey)) return;
+  const { target, currentTarget, isComposing } = event;
+  if (isComposing || !(target instanceof HTMLElement) || target.isContentEditable) return;
+  const button = (currentTarget as Element).querySelector<HTMLButtonElement>("button[type=submit]:enabled");
+  if (!button) return;
+  event.preventDefault();
+  event.stopPropagation();
+  if (!event.repeat) button.form?.requestSubmit(button);
+}
+
+// The dialog itself can have the focus. Its listener ends with it.
+const listenForSubmit = (form: HTMLFormElement | null) =>
+  form?.closest("[role$=dialog]")?.addEventListener("keydown", submitOnShortcut);
+
 /** A modal dialog with a title, a scrolling body and a row of buttons. */
 export function Dialog({ title, description, footer, onSubmit, children, ...props }: DialogProps) {
   const content = (
@@ -81,7 +97,7 @@ export function Dialog({ title, description, footer, onSubmit, children, ...prop
     <Modal isDismissable={!onSubmit} {...props}>
       <Header title={title} />
       {onSubmit ? (
-        <Aria.Form className={styles.column} onSubmit={submit}>
+        <Aria.Form ref={listenForSubmit} className={styles.column} onSubmit={submit}>
           {content}
         </Aria.Form>
       ) : (

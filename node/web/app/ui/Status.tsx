@@ -11,7 +11,8 @@ export function statusLabel(status: Status): string {
   return t(`ui.status.${status}`);
 }
 
-export function StatusBadge({ status }: { status: Status | null | undefined }) {
+export function StatusBadge({ status, spam }: { status: Status | null | undefined; spam?: boolean | null }) {
+  if (spam) return <Badge tone="danger">{t("conversation.spam.badge")}</Badge>;
   return (
     status && (
       <Badge tone={STATUS_TONES[status]} icon={STATUS_ICONS[status]}>

@@ -17,6 +17,7 @@ interface ToastOptions {
 
 interface Message extends Omit<ToastOptions, "undo" | "until"> {
   text: string;
+  isUndo: boolean;
   tone: "neutral" | "success" | "danger";
 }
 
@@ -32,7 +33,10 @@ function show(tone: Message["tone"], text: string, options: ToastOptions = {}): 
     if (isRepeat || index >= MAX_VISIBLE - 1) queue.close(key);
   }
   const timeout = button || tone === "danger" ? 10_000 : 5000;
-  const key = queue.add({ tone, text, description, group, action: button }, until ? {} : { timeout });
+  const key = queue.add(
+    { tone, text, description, group, action: button, isUndo: Boolean(undo) },
+    until ? {} : { timeout },
+  );
   until?.addEventListener("abort", () => queue.close(key));
 }
 
@@ -42,6 +46,13 @@ export function toast(text: string, options?: ToastOptions): void {
 }
 toast.success = (text: string, options?: ToastOptions) => show("success", text, options);
 toast.error = (text: string, options?: ToastOptions) => show("danger", text, options);
+/** Presses the newest Undo button on screen. */
+toast.undo = () => {
+  const newest = queue.visibleToasts.find(({ content }) => content.isUndo);
+  if (!newest) return;
+  queue.close(newest.key);
+  newest.content.action?.run();
+};
 toast.dismiss = (group: NonNullable<ToastOptions["group"]>) => {
   for (const { key, content } of [...queue.visibleToasts]) if (content.group === group) queue.close(key);
 };

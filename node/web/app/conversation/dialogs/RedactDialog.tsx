@@ -1,11 +1,12 @@
 import type { TranscriptEntry } from "@kaiwa/sdk";
 import { useState } from "react";
-import { api, refresh, unwrap, useCan, useDirectory } from "@/data";
+import { api, refresh, unwrap, useCan, useConversation, useDirectory } from "@/data";
 import { parseBody } from "@/data/body";
 import { t } from "@/i18n";
 import { formatDateTime, Select, TextField } from "@/ui";
 import { sendMessage } from "../outbox/send";
 import { messageOf } from "../transcript/chat/model";
+import { linkTo } from "../transcript/reveal";
 import styles from "./Dialogs.module.css";
 import { FormDialog } from "./FormDialog";
 
@@ -21,13 +22,15 @@ export function RedactDialog(props: RedactDialogProps) {
   return useCan("data:erase") ? <RedactForm {...props} /> : <RequestForm {...props} />;
 }
 
-function RequestForm({ entry: { conversation, at_ms }, onClose }: RedactDialogProps) {
+function RequestForm({ entry: { conversation, seq, at_ms }, onClose }: RedactDialogProps) {
+  const current = useConversation(conversation).data;
   const people = (useDirectory().data?.agents ?? []).filter(({ can_redact, disabled }) => can_redact && !disabled);
   const [chosen, setChosen] = useState<string>();
   const person = people.find(({ agent }) => agent === chosen) ?? people[0];
   function ask() {
     if (!person) return;
-    const text = t("conversation.redact.ask.note", { name: person.name, time: formatDateTime(at_ms) });
+    const request = t("conversation.redact.ask.note", { name: person.name, time: formatDateTime(at_ms) });
+    const text = current ? `${request}\n${linkTo(current, { seq })}` : request;
     return sendMessage({ type: "note", conversation, body: { text }, mentions: [person.agent] });
   }
   return (

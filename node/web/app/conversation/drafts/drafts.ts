@@ -61,6 +61,8 @@ export interface Draft {
 /** A conversation's drafts. Each mode has its own, so that a note can never be sent as a reply. */
 type Drafts = { mode?: Mode } & { [Key in Mode]?: Draft };
 
+/** The server's limit for a list of IDs. */
+const LISTED_MAX = 100;
 const NONE: Drafts = {};
 const cache = new Map<string, Drafts>();
 const listeners = new Set<() => void>();
@@ -102,6 +104,16 @@ addEventListener("pageshow", ({ persisted }) => persisted && !hasWarned && reloa
 
 /** Returns whether the user has a draft in any conversation. */
 export const hasDrafts = () => Object.keys(localStorage).some((key) => key.startsWith(keyOf("")));
+
+function draftedIds(): string {
+  const prefix = keyOf("");
+  const keys = Object.keys(localStorage).filter((key) => key.startsWith(`${prefix}conv_`));
+  const ids = keys.map((key) => key.slice(prefix.length));
+  return ids.sort().reverse().slice(0, LISTED_MAX).join(",");
+}
+
+/** Returns the IDs of the conversations that have a draft, separated by commas. */
+export const useDraftedIds = () => useSyncExternalStore(subscribe, draftedIds);
 
 /** Returns whether a draft has anything to send. */
 export const hasContent = (draft?: Draft) => Boolean(draft?.files?.length || plainText(draft?.doc));

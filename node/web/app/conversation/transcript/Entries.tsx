@@ -54,7 +54,8 @@ const Day = ({ at, isPrinted }: { at: number; isPrinted: boolean }) => (
   <p className={styles.day}>{(isPrinted ? formatDate : formatDay)(at)}</p>
 );
 
-type EntryProps = Row & Omit<ComponentProps<typeof Message>, "row" | "author" | "tone"> & { showsMerged: boolean };
+type EntryProps = Row &
+  Omit<ComponentProps<typeof Message>, "row" | "author" | "tone"> & { showsMerged: boolean; isSpam: boolean };
 
 // Rows are rebuilt for each new entry, but their fields keep their identity.
 const Entry = memo(function Entry({
@@ -64,6 +65,7 @@ const Entry = memo(function Entry({
   isEmailed,
   translates,
   showsMerged,
+  isSpam,
   ...row
 }: EntryProps) {
   const names = useNames();
@@ -88,6 +90,8 @@ const Entry = memo(function Entry({
         <Suspense>
           <AudioNote entry={row.entry} event={audioNote(row.entry, "event")} />
         </Suspense>
+      ) : content.kind === "closed" && isSpam ? (
+        t("conversation.event.closedAsSpam")
       ) : (
         describeEvent(content, names)
       )}{" "}
@@ -144,6 +148,15 @@ export function Entries({ conversation, rows: all }: { conversation: Conversatio
   const merges = conversation.merged?.map((id) =>
     rows.findLast(({ entry: { content } }) => content.kind === "merged" && content.conversation === id),
   );
+  // Marking as spam also closes, and both entries have the same time.
+  const spamTimes = rows.flatMap(({ entry }) =>
+    !isMalformed(entry) &&
+    entry.content.kind === "updated" &&
+    entry.content.change.field === "spam" &&
+    entry.content.change.value
+      ? entry.at_ms
+      : [],
+  );
   const customer = customerName(conversation);
   const elements = new Map(
     rows.map((row, index) => [
@@ -157,6 +170,7 @@ export function Entries({ conversation, rows: all }: { conversation: Conversatio
           isEmailed={receipts[index] === "emailed"}
           channel={conversation.channel}
           translates={translates && index >= rows.length - TRANSLATED_ROWS}
+          isSpam={spamTimes.includes(row.entry.at_ms)}
           showsMerged={Boolean(merges?.includes(row))}
         />
       </ErrorBoundary>,

@@ -1,5 +1,5 @@
 import { Lexer, type MarkedToken, type Token, Tokenizer } from "marked";
-import { createContext, createElement, Fragment, type ReactNode, use } from "react";
+import { type ComponentType, createContext, createElement, Fragment, type ReactNode, use } from "react";
 import { bareUrl } from "../bareUrl";
 import { safeUrl, splitLinks } from "../links";
 import styles from "./Markdown.module.css";
@@ -13,6 +13,41 @@ const decode = (text: string) =>
 
 /** Renders a list that is never reordered, and so needs no keys. */
 export const sequence = (nodes: ReactNode[]) => createElement(Fragment, null, ...nodes);
+
+export interface ReferenceProps {
+  number: string;
+  /** The fragment that names a message, such as `#message-4`. */
+  hash?: string;
+  /** The author's own label. */
+  children?: ReactNode;
+}
+
+/** Renders references to conversations. Only notes have one, because a customer's `#1042` is usually an order. */
+export const Reference = createContext<ComponentType<ReferenceProps> | undefined>(undefined);
+
+const NUMBER = /(?<![\w#&/])#([1-9]\d{0,8})(?!\w)/;
+const CONVERSATION_URL = /^\/(?:conversations|inbox\/[^/]+)\/(\d+)$/;
+
+function WithReferences({ text }: { text: string }) {
+  const Link = use(Reference);
+  if (!Link) return text;
+  const link = (number: string) => <Link number={number} />;
+  return sequence(text.split(NUMBER).map((run, index) => (index % 2 ? link(run) : run)));
+}
+
+/** A link in a message. `isBare` means that its text is its address. */
+function TextLink({ href, isBare, children }: { href: string; isBare: boolean; children: ReactNode }) {
+  const Link = use(Reference);
+  const label = <Reference value={undefined}>{children}</Reference>;
+  const url = Link && URL.canParse(href) ? new URL(href) : undefined;
+  const number = url && url.origin === location.origin && CONVERSATION_URL.exec(url.pathname)?.[1];
+  if (!Link || !number) return <ExternalLink href={href}>{label}</ExternalLink>;
+  return (
+    <Link number={number} hash={url?.hash}>
+      {isBare ? undefined : label}
+    </Link>
+  );
+}
 
 /** A link that opens in a new tab. Renders only its children if the address is unsafe. */
 export function ExternalLink({ href, children }: { href?: string; children: ReactNode }) {
@@ -40,7 +75,8 @@ function highlight(text: string, mentions: string[]): ReactNode {
     `(${literals.map((literal) => literal.replace(/[$()*+.?[\\\]^{|}]/g, "\\$&")).join("|")})`,
   );
   const mark = (run: string) => <span className={run.startsWith("@") ? styles.mention : styles.redacted}>{run}</span>;
-  return sequence(text.split(pattern).map((run, index) => (index % 2 ? mark(run) : run)));
+  const plain = (run: string) => <WithReferences text={run} />;
+  return sequence(text.split(pattern).map((run, index) => (index % 2 ? mark(run) : plain(run))));
 }
 
 function renderTokens(tokens: Token[], mentions: string[]): ReactNode {
@@ -87,7 +123,11 @@ function renderToken(token: MarkedToken, mentions: string[]): ReactNode {
     case "list_item":
       return <li>{children}</li>;
     case "link":
-      return <ExternalLink href={token.href}>{children}</ExternalLink>;
+      return (
+        <TextLink href={token.href} isBare={token.text === token.href}>
+          {children}
+        </TextLink>
+      );
     case "image":
       return <Image href={token.href} text={token.text} />;
     default:
@@ -125,9 +165,14 @@ export function Markdown({ text, mentions = [] }: TextProps) {
 
 /** Plain text with its line breaks, and with web addresses as links. */
 export function PlainText({ text, mentions = [] }: TextProps) {
-  const render = (run: { text: string; href?: string }) => (
-    <ExternalLink href={run.href}>{highlight(run.text, mentions)}</ExternalLink>
-  );
+  const render = (run: { text: string; href?: string }) =>
+    run.href ? (
+      <TextLink href={run.href} isBare>
+        {highlight(run.text, mentions)}
+      </TextLink>
+    ) : (
+      highlight(run.text, mentions)
+    );
   return (
     <div className={styles.prose} dir="auto">
       {sequence(splitLinks(text).map(render))}

@@ -4,6 +4,7 @@ import clsx from "clsx";
 import { Ban, BellRing, Check, CheckCheck, CircleAlert, Clock, EyeOff, Lock, Mail } from "lucide-react";
 import { type ReactNode, Suspense, use, useState } from "react";
 import { errorMessage, useConversation, useNames, useSession } from "@/data";
+import { MARKDOWN } from "@/data/body";
 import { loadCatalog, t, withCatalogs } from "@/i18n";
 import { Isolated } from "@/navigation/Isolated";
 import { lazyPage } from "@/navigation/lazyPage";
@@ -20,6 +21,7 @@ import {
   usePrintJob,
 } from "@/ui";
 import { accessTo } from "../access";
+import { sharedDraftIn } from "../drafts/shared";
 import type { PendingText } from "../outbox/message";
 import { discardOutgoing, retryOutgoing, sendMessage } from "../outbox/send";
 import { Attachment } from "./Attachment";
@@ -38,6 +40,7 @@ const EmailCard = lazyPage(
 );
 
 const MessageActions = lazyPage(() => import("./MessageActions"), "MessageActions");
+const UseAsReply = lazyPage(() => import("./UseAsReply"), "UseAsReply");
 
 export const AudioNote = lazyPage(() => withCatalogs(import("./AudioNote"), "audio"), "AudioNote");
 
@@ -223,6 +226,7 @@ export function Message({ row, author, tone, customer, channel, receipt, isEmail
     ) : (
       <Undelivered entry={row.entry} reason={describeFailure(failure)} />
     );
+  const sharedDraft = content.kind === "note" && Editor && !isUnsent(row) && sharedDraftIn(content.body.text);
   const plain =
     content.kind === "file" ? (
       <Attachment file={content} plays={content.media_type.startsWith("audio/")} />
@@ -293,6 +297,17 @@ export function Message({ row, author, tone, customer, channel, receipt, isEmail
         <p className={styles.edited} title={formatDateTime(row.revision.at_ms)}>
           {t("conversation.revise.edited")}
         </p>
+      )}
+      {sharedDraft && !isEditing && (
+        <ErrorBoundary fallback={null}>
+          <Suspense>
+            <UseAsReply
+              conversation={row.entry.conversation}
+              text={sharedDraft}
+              isMarkdown={"body" in content && content.body.media_type === MARKDOWN}
+            />
+          </Suspense>
+        </ErrorBoundary>
       )}
       {row.transcripts?.map((entry) => (
         <Suspense key={entry.seq}>

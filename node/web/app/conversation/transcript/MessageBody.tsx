@@ -9,8 +9,9 @@ import { language, t, withCatalogs } from "@/i18n";
 import { lazyPage } from "@/navigation/lazyPage";
 import { Badge, ErrorBoundary } from "@/ui";
 import { translate } from "../queries";
+import { ConversationLink } from "./ConversationLink";
 import { mapUrl } from "./chat/model";
-import { ExternalLink, Markdown, PlainText } from "./Markdown";
+import { ExternalLink, Markdown, PlainText, Reference } from "./Markdown";
 import styles from "./Message.module.css";
 import { splitQuoted } from "./quotes";
 
@@ -102,7 +103,11 @@ export const MessageBody = memo(function MessageBody({
     ? agents?.map(({ name }) => name).filter((name) => text.includes(`@${name}`))
     : undefined;
   const Text = parts.isMarkdown && !isExternal ? Markdown : PlainText;
-  const content = <Text text={isExternal ? describeJoinedMark(text) : describeCallMarker(text)} mentions={mentions} />;
+  const content = (
+    <Reference value={hasMentions ? ConversationLink : undefined}>
+      <Text text={isExternal ? describeJoinedMark(text) : describeCallMarker(text)} mentions={mentions} />
+    </Reference>
+  );
   return (
     <>
       {translates && text && !parts.original ? <Translated text={text}>{content}</Translated> : content}

@@ -77,6 +77,7 @@ const FIXED_KEYS = [
   "unread",
   "mentioned",
   "following",
+  "starred",
   "spam",
   "quarantine",
   "sla_at_risk",

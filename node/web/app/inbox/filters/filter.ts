@@ -14,6 +14,7 @@ const FILTER_KEYS = [
   "unread",
   "mentioned",
   "following",
+  "starred",
   "spam",
   "quarantine",
   "sla_at_risk",

@@ -151,9 +151,11 @@ export function ListPane({ view, overrides, current, onOverridesChange, onEditVi
             <Button size="sm" variant="ghost" onPress={reset}>
               {t("common.clear")}
             </Button>
-            <Button size="sm" onPress={() => onEditView({ view: view.editable ? view : undefined, filter })}>
-              {t(view.editable ? "inbox.views.update" : "inbox.views.save")}
-            </Button>
+            {!filter.ids && (
+              <Button size="sm" onPress={() => onEditView({ view: view.editable ? view : undefined, filter })}>
+                {t(view.editable ? "inbox.views.update" : "inbox.views.save")}
+              </Button>
+            )}
           </div>
         </div>
       )}

@@ -1,7 +1,7 @@
 /** What the rows of the list and of the table have in common. */
 import type { Conversation } from "@kaiwa/sdk";
 import clsx from "clsx";
-import { AlarmClock, Lock, MailOpen, MessageSquareDot, Reply } from "lucide-react";
+import { AlarmClock, Lock, MailOpen, MessageSquareDot, Reply, Star } from "lucide-react";
 import type { MouseEvent, ReactNode } from "react";
 import { CallBadge, callStateOf } from "@/conversation/CallBadge";
 import { useHasDraft } from "@/conversation/drafts/drafts";
@@ -11,6 +11,7 @@ import { customerName, referenceOf, useNames, useSession } from "@/data";
 import { describePreview } from "@/data/callMarker";
 import { t } from "@/i18n";
 import { Badge, RelativeTime, StatusBadge, Tag } from "@/ui";
+import { useIsStarred } from "../views/stars";
 import styles from "./Row.module.css";
 
 export interface RowProps {
@@ -110,6 +111,7 @@ const UNIMPORTED = ["unparseable", "too_large", "blocked", "rejected"];
 
 export function Preview({ conversation }: { conversation: Conversation }) {
   const hasDraft = useHasDraft(conversation.conversation);
+  const isStarred = useIsStarred(conversation.conversation);
   const { preview, quarantine } = conversation;
   const text =
     quarantine && UNIMPORTED.includes(quarantine) && preview?.from === "customer"
@@ -117,6 +119,7 @@ export function Preview({ conversation }: { conversation: Conversation }) {
       : previewText(describePreview(preview) ?? "");
   return (
     <>
+      {isStarred && <Star size={13} role="img" aria-label={t("inbox.view.starred")} className={styles.star} />}
       {hasDraft && <span className={styles.draft}>{t("inbox.row.draft")}</span>}
       {preview?.from === "staff" && <Reply size={13} role="img" aria-label={t("inbox.row.reply")} />}
       {preview?.from === "note" && (

@@ -30,6 +30,8 @@ import {
   Search,
   ShieldAlert,
   ShieldCheck,
+  Star,
+  StarOff,
   UserRoundCheck,
   UserRoundPen,
   UserRoundPlus,
@@ -40,20 +42,14 @@ import { claim } from "@/conversation/claim";
 import type { DialogName } from "@/conversation/dialogs/ConversationDialog";
 import { waitForSends } from "@/conversation/drafts/pending";
 import { setFollowing, useIsFollowing } from "@/conversation/following";
-import {
-  attempt,
-  downloadTranscript,
-  finishWrapUp,
-  resolve,
-  supervise,
-  updateWithUndo,
-} from "@/conversation/operations";
+import { attempt, finishWrapUp, resolve, supervise, updateWithUndo } from "@/conversation/operations";
 import { useChannelAccounts, useQueueResources } from "@/conversation/queries";
 import { setUnread, useKeptUnread } from "@/conversation/unread";
 import { command, updateConversation, useCan, useSession } from "@/data";
 import { isMessageKey, t } from "@/i18n";
 import type { Command } from "@/navigation/commands";
 import { copyText, printPage, toast } from "@/ui";
+import { setStarred, useIsStarred } from "../views/stars";
 
 export type Overlay = DialogName | "snooze";
 type ActionName = keyof typeof import("@/i18n/en/conversation.json") extends infer Key
@@ -93,6 +89,7 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
   const readsContacts = useCan("contacts:read");
   const { canUpdate, canSupervise, isHost, role } = access;
   const isFollowing = useIsFollowing(conversation);
+  const isStarred = useIsStarred(conversation);
   const isResolved = status === "resolved";
   const canWork = canUpdate && !isResolved;
   const isKeptUnread = useKeptUnread((kept) => kept[conversation] !== undefined);
@@ -113,6 +110,8 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
   const markSpam = () => updateWithUndo(current, { spam: true }, t("conversation.done.spam", { number }));
   const leave = () => waitForSends(current).then(() => command({ type: "leave", conversation }));
   const review = () => navigate({ href: `/quality/conversations/${conversation}` });
+  const download = async (withNotes: boolean) =>
+    (await import("@/conversation/transcript/download")).downloadTranscript(current, { withNotes });
   const copyLink = () => copyText(`${location.origin}/conversations/${number}`);
 
   const sections = [
@@ -169,6 +168,9 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
     ],
     [
       reviews && isResolved && assignee && action("review", ClipboardCheck, review),
+      isStarred
+        ? action("unstar", StarOff, () => setStarred(conversation, false), "*")
+        : action("star", Star, () => setStarred(conversation, true), "*"),
       isFollowing
         ? action("unfollow", BellOff, () => setFollowing(conversation, false))
         : action("follow", Bell, () => setFollowing(conversation, true)),
@@ -177,7 +179,8 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
       canUpdate && accounts.some(({ email }) => email) && action("emailTranscript", Mail, "emailTranscript"),
       action("print", Printer, () => printPage()),
       action("printWithNotes", Printer, () => printPage({ withNotes: true })),
-      action("download", Download, () => downloadTranscript(current)),
+      action("download", Download, () => download(false)),
+      action("downloadWithNotes", Download, () => download(true)),
       !live && accounts.length > 0 && action("health", Activity, "health"),
     ],
     [

@@ -35,9 +35,11 @@ export function ViewMenu({ view, filter, onEdit }: { view: View; filter: Filter;
               {t("inbox.views.edit")}
             </MenuItem>
           )}
-          <MenuItem icon={BookmarkPlus} onAction={() => onEdit({ filter })}>
-            {t("inbox.views.saveAs")}
-          </MenuItem>
+          {!filter.ids && (
+            <MenuItem icon={BookmarkPlus} onAction={() => onEdit({ filter })}>
+              {t("inbox.views.saveAs")}
+            </MenuItem>
+          )}
           <MenuItem icon={ArrowUpDown} onAction={() => setReordering(true)}>
             {t("inbox.views.reorder")}
           </MenuItem>

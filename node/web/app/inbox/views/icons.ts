@@ -10,7 +10,9 @@ import {
   type LucideIcon,
   MessagesSquare,
   OctagonAlert,
+  PencilLine,
   ShieldAlert,
+  Star,
   Timer,
   UsersRound,
 } from "lucide-react";
@@ -21,6 +23,8 @@ const ICONS: Record<string, LucideIcon> = {
   unassigned: CircleDashed,
   mentions: AtSign,
   following: Bell,
+  starred: Star,
+  drafts: PencilLine,
   "sla-at-risk": Timer,
   snoozed: AlarmClock,
   resolved: CircleCheck,

@@ -1,7 +1,10 @@
+import { useMemo } from "react";
+import { useDraftedIds } from "@/conversation/drafts/drafts";
 import { api, keys, queryClient, refresh, unwrap, useWatchedQuery, type WatchSource } from "@/data";
 import { isMessageKey, t } from "@/i18n";
 import { channelLabel } from "@/ui";
 import { inOrder } from "@/ui/order";
+import { splitList } from "../filters/filter";
 import { useLayout } from "../layout";
 
 const fetchViews = async () => (await unwrap(api.GET("/v1/views"))).views;
@@ -18,9 +21,21 @@ const source: WatchSource<View[]> = {
     (items.get("views") as View[]).map((view) => ({ ...view, count: items.get(view.id) as number | undefined })),
 };
 
+/** Adds the Drafts view after Starred. The server cannot list it, because drafts are stored in the browser. */
+function withDrafts(views: View[], ids: string): View[] {
+  return views.flatMap((view) => {
+    if (view.id !== "starred") return view;
+    const { starred, ...rest } = view.filter;
+    const [filter, count] = [{ ...rest, ids: ids || "none" }, splitList(ids).length];
+    return [view, { ...view, id: "drafts", name: "Drafts", filter, count, conversations: undefined }];
+  });
+}
+
 /** Returns the user's views with live counts. */
 export function useViews() {
-  return useWatchedQuery(source);
+  const { data, error, refetch } = useWatchedQuery(source);
+  const ids = useDraftedIds();
+  return { data: useMemo(() => data && withDrafts(data, ids), [data, ids]), error, refetch };
 }
 
 export function groupOf({ kind, shared }: View) {

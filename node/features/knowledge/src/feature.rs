@@ -15,8 +15,8 @@ use utoipa_axum::router::OpenApiRouter;
 
 use crate::retrieval::indexer;
 use crate::{
-    catalog, drafts, editing, embeddings, help_center, images, intents, listing, reading, retrieval, search_settings,
-    site, votes,
+    catalog, drafts, editing, embeddings, failed_searches, help_center, images, intents, listing, reading, retrieval,
+    search_settings, site, votes,
 };
 
 /// The node feature that provides articles, their search and the help center.
@@ -58,6 +58,7 @@ impl Feature for KnowledgeFeature {
         extensions.insert(search_settings::Cache::default());
         extensions.insert(site::Sites::default());
         extensions.insert(help_center::RecentVotes::default());
+        extensions.insert(failed_searches::Pending::default());
     }
 
     fn public_routes(&self) -> OpenApiRouter<AppState> {
@@ -70,6 +71,7 @@ impl Feature for KnowledgeFeature {
         editing::routes()
             .merge(listing::routes())
             .merge(images::routes())
+            .merge(failed_searches::routes())
             .merge(votes::admin_routes())
             .merge(retrieval::routes::admin())
     }
@@ -80,6 +82,7 @@ impl Feature for KnowledgeFeature {
 
     fn start(&self, _: &Engine, state: &AppState, workers: &Workers) {
         self.start_retrieval(workers, state);
+        workers.spawn_with("failed_searches", state.clone(), failed_searches::run);
     }
 
     fn stored_kinds(&self) -> Vec<StoredKind> {
@@ -87,6 +90,8 @@ impl Feature for KnowledgeFeature {
             StoredKind::records(drafts::DRAFTS.name(), About::Staff).kept_for(Retention::UNTIL_DELETED),
             StoredKind::records(images::IMAGES.name(), About::Nobody),
             StoredKind::records(votes::VOTES.name(), About::Nobody),
+            StoredKind::records(failed_searches::DAYS.name(), About::Nobody)
+                .kept_for(Retention::ReportData(Some(failed_searches::expire))),
             StoredKind::internal_records(drafts::HEADERS.name(), About::Staff).kept_for(Retention::UNTIL_DELETED),
         ]
     }

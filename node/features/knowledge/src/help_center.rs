@@ -38,7 +38,7 @@ use self::pages::Pages;
 use crate::catalog::{self, best_language};
 use crate::retrieval::{self, Scope, Search};
 use crate::site::{Site, article_path};
-use crate::{images, votes};
+use crate::{failed_searches, images, votes};
 
 const QUERY_MAX_CHARS: usize = 300;
 const RESULTS_MAX: usize = 20;
@@ -230,7 +230,9 @@ async fn page(state: &AppState, pages: Arc<Pages>, path: String, uri: Uri) -> Re
             ..Search::new(&text, &pages.language)
         };
         let hits = retrieval::search(state, pages.tenant, search).await?;
-        let html = RENDERING.run(tenant, move || pages.search(&text, &hits)).await??;
+        let query = text.clone();
+        let (html, has_failed) = RENDERING.run(tenant, move || pages.search(&query, &hits)).await??;
+        failed_searches::note(state, tenant, None, &text, has_failed);
         return Ok(Html(html).into_response());
     }
     RENDERING

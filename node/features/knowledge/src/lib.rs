@@ -26,6 +26,7 @@ pub mod catalog;
 mod drafts;
 mod editing;
 pub mod embeddings;
+mod failed_searches;
 mod feature;
 mod help_center;
 mod images;

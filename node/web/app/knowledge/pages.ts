@@ -1,4 +1,4 @@
-import { FileText, FolderOpen, Globe, Upload } from "lucide-react";
+import { FileText, FolderOpen, Globe, SearchX, Upload } from "lucide-react";
 import { withCatalogs } from "@/i18n";
 import type { AreaPage } from "@/navigation/AreaLayout";
 import { lazyPage } from "@/navigation/lazyPage";
@@ -9,6 +9,7 @@ const MANAGE = ["content:write", "settings:read"] as const;
 const ROWS = [
   { id: "articles", group: "content", icon: FileText, needs: [...MANAGE, "conversations:handle"], component: lazyPage(() => import("./ArticlesPage"), "ArticlesPage") },
   { id: "categories", group: "content", icon: FolderOpen, needs: MANAGE, component: lazyPage(() => import("./CategoriesPage"), "CategoriesPage") },
+  { id: "failed-searches", group: "content", icon: SearchX, needs: ["content:write", "reports:read"], component: lazyPage(() => import("./FailedSearchesPage"), "FailedSearchesPage") },
   { id: "import", group: "content", icon: Upload, needs: ["content:write"], component: lazyPage(() => import("./import/ImportPage"), "ImportPage") },
   { id: "help-center", group: "setup", icon: Globe, needs: ["settings:read"], component: lazyPage(() => withCatalogs(import("./HelpCenterPage"), "widgets"), "HelpCenterPage") },
 ] as const;

@@ -83,7 +83,7 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
 
   async function search(text: string) {
     const http = signal.aborted ? undefined : messenger.chat?.http;
-    const body = { text, language: language.replace(/-.*/, "") };
+    const body = { text, language: language.replace(/-.*/, ""), report_failure: text === field.value.trim() };
     let notice = t("articles.none");
     const request = text
       ? http?.json<{ articles: Article[] }>("POST", "/v1/articles/search", body)

@@ -211,7 +211,8 @@ impl Pages {
         self.layout(page, Some(&path), |language| article.title.contains_key(language))
     }
 
-    pub(super) fn search(&self, query: &str, hits: &[ArticleHit]) -> Page {
+    /// Returns the page of results, and whether it has none.
+    pub(super) fn search(&self, query: &str, hits: &[ArticleHit]) -> Result<(String, bool), Problem> {
         // The index can lag behind the catalog, which therefore decides what is public.
         let entries = hits.iter().filter_map(|hit| {
             let published = self.catalog.public(&hit.name)?;
@@ -232,10 +233,10 @@ impl Pages {
                 && hits.iter().all(|hit| hit.name != published.name)
         });
         let by_title = by_title.map(|published| self.article_entry(published, &self.language));
-        let entries = entries.chain(by_title).take(PAGE_ARTICLES);
+        let entries: Vec<Value> = entries.chain(by_title).take(PAGE_ARTICLES).collect();
         let title = string(&self.language, "results");
-        let page = json!({ "kind": "list", "title": title, "query": query, "articles": entries.collect::<Value>() });
-        self.layout(page, None, |_| false)
+        let page = json!({ "kind": "list", "title": title, "query": query, "articles": entries });
+        Ok((self.layout(page, None, |_| false)?, entries.is_empty()))
     }
 
     pub(super) fn error(&self, status: u16) -> Page {

@@ -19,7 +19,7 @@ use utoipa_axum::router::OpenApiRouter;
 use super::{ArticleHit, Scope, Search, search, snapshot};
 use crate::embeddings::{Embedder, Status};
 use crate::intents::{self, IntentMatch};
-use crate::{catalog, search_settings};
+use crate::{catalog, failed_searches, search_settings};
 
 const RESULTS_MAX: usize = 20;
 
@@ -51,6 +51,9 @@ struct ArticleSearchRequest {
     scope: Option<Scope>,
     /// Whether to leave out internal articles, as for a customer or a bot.
     public_only: Option<bool>,
+    /// Whether a customer's search counts in the report of failed searches if it finds nothing. Set it for the text of a
+    /// search field, but not for a message that is still being written.
+    report_failure: Option<bool>,
 }
 
 /// The results of a knowledge base search.
@@ -103,9 +106,16 @@ async fn search_articles(
     JsonBody(request): JsonBody<ArticleSearchRequest>,
 ) -> Reply<ArticleSearchResponse> {
     abuse::charge(Budget::Searches)?;
-    request
+    let response = request
         .run(&state, identity.tenant, identity.customer().is_none())
-        .await
+        .await?;
+    if let Some(customer) = identity.customer()
+        && request.report_failure == Some(true)
+    {
+        let (searcher, has_failed) = (Some(customer.0.clone()), response.0.articles.is_empty());
+        failed_searches::note(&state, identity.tenant, searcher, &request.text, has_failed);
+    }
+    Ok(response)
 }
 
 /// Searches the knowledge base as an administrator.

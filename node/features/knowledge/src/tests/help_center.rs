@@ -172,3 +172,33 @@ async fn only_raster_images_are_stored() {
     admin(&node, "DELETE", &format!("knowledge/{path}"), None).await.ok();
     assert_eq!(as_staff().await.status, 404);
 }
+
+#[tokio::test]
+async fn searches_without_results_are_counted_redacted_and_expire() {
+    let (node, site) = site().await;
+    let rule = json!({ "pattern": "Zorblax", "replacement": "[name]" });
+    put(&node, "redaction_rule", "names", rule).await;
+    for query in ["Samovar+warranty", "refund", "REF", "Zorblax+ann@shop.example+48213"] {
+        get(&site, &format!("en/search?q={query}")).await;
+    }
+    let ann = testing::customer("ann");
+    for (text, report_failure) in [
+        ("samo", true),
+        ("samovar warranty", true),
+        ("samovar", true),
+        ("unsent draft", false),
+    ] {
+        let body = json!({ "text": text, "report_failure": report_failure });
+        node.post("/v1/articles/search", &ann, body).await.ok();
+    }
+    crate::failed_searches::flush(&node.state, std::time::Duration::ZERO).await;
+    let report = admin(&node, "GET", "knowledge/failed-searches", None).await.ok();
+    let searches = json!([{ "text": "samovar warranty", "count": 2 }, { "text": "[name] … …", "count": 1 }]);
+    assert_eq!(report, json!({ "searches": searches, "total": 3 }));
+
+    crate::failed_searches::expire(&node.state, OWN_TENANT, u64::MAX)
+        .await
+        .unwrap();
+    let report = admin(&node, "GET", "knowledge/failed-searches", None).await.ok();
+    assert_eq!(report["total"], 0);
+}

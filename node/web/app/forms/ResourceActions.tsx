@@ -35,6 +35,8 @@ export interface ResourceOptions<K extends Kind> {
   /** Runs before a save, revert or restore. Resolves to the value to store, or to `undefined` if the user canceled. */
   review?: (next: Resource<K>, name: string) => Promise<Resource<K> | undefined>;
   describe?: Describe<Resource<K>>;
+  /** Returns further items for the menu. */
+  menuItems?: (item: Item<K>) => ReactNode;
 }
 
 /** The API never returns a secret's value, so an earlier version of one cannot be saved again. */
@@ -158,6 +160,7 @@ export function ResourceMenu<K extends Kind>(props: ResourceOptions<K> & { saved
           <MenuItem icon={Copy} href={`${base}/new?${new URLSearchParams({ copy: name })}`}>
             {t("settings.duplicate")}
           </MenuItem>
+          {props.menuItems?.(saved)}
           <MenuItem icon={Trash2} isDanger onAction={() => askToDelete().catch(showError)}>
             {t("common.delete")}
           </MenuItem>

@@ -91,6 +91,8 @@ test("task 31: a team lead reports by agent, opens the conversations and exports
   });
 
   await test.step("exports have the screen's labels and local times", async () => {
+    await reports.choose("Columns", "All columns");
+    await expect(reports.table.getByRole("button", { name: "Hold time" })).toBeVisible();
     const lines = await reports.download("Download table");
     expect(lines[0]?.split(",")).toEqual(await reports.table.getByRole("columnheader").allTextContents());
     expect(lines[3]).toMatch(/^Sue Okafor,4,0:02:18,/);
@@ -157,7 +159,7 @@ test("later replies and the parts of handle time have tiles, and any metric can 
   await chat.send("How long does it take?");
   await mia.send(chat.id, "Three days.");
   await mia.close(chat.id);
-  const page = await open(sue, "/reports/agents?period=today");
+  const page = await open(sue, "/reports/agents?period=today&columns=all");
   const reports = reportsPage(page);
   for (const name of ["Next response time", "Talk time", "Hold time", "Wrap-up time"])
     await expect(reports.tile(name).locator("strong")).toHaveText(/\d/);

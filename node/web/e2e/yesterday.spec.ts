@@ -109,7 +109,7 @@ test("the pages and the CLI agree with a hand calculation", async ({ cluster, wo
   });
 
   await test.step("the reports agree with the hand calculation", async () => {
-    const reports = reportsPage(await open(sue, "/reports/queues?period=yesterday", { page }));
+    const reports = reportsPage(await open(sue, "/reports/queues?period=yesterday&columns=all", { page }));
     const expectRow = (name: string, values: Record<string, unknown>) =>
       expect.poll(() => reports.values(name)).toMatchObject(values);
     // The node's clock keeps running while the day is played.

@@ -105,6 +105,8 @@ pub(crate) struct ReportGroup {
     pub label: String,
     /// The group's values.
     pub values: Vec<ReportValue>,
+    /// The group's values in the comparison period, or `null` if there is no such period or the group has no data in it.
+    pub previous: Option<Vec<ReportValue>>,
     /// The current goal if the row is a queue, and otherwise the report's `service_level_goal`.
     pub service_level_goal: Option<ServiceLevelGoal>,
 }

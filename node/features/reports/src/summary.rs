@@ -237,6 +237,7 @@ impl<'a> Report<'a> {
     fn rows(
         &self,
         measured: &Measurements,
+        earlier: Option<&Measurements>,
         goals: &BTreeMap<String, ServiceLevelGoal>,
         language: &str,
     ) -> Vec<ReportGroup> {
@@ -254,6 +255,9 @@ impl<'a> Report<'a> {
             },
             key: key.clone(),
             values: values(row),
+            previous: earlier
+                .and_then(|earlier| earlier.rows.get(key))
+                .map(|before| values(before)),
             service_level_goal: match self.by {
                 ReportDimension::Queue => goals.get(key).copied(),
                 _ => common_goal,
@@ -269,7 +273,7 @@ impl<'a> Report<'a> {
         let (current, mut measured) = self.measure(&self.period, &measures, Some(self.by)).await?;
         self.add_display_names(&mut measured).await?;
         let previous = match &self.previous {
-            Some(period) => Some(self.measure(period, &measures, None).await?),
+            Some(period) => Some(self.measure(period, &measures, Some(self.by)).await?),
             None => None,
         };
         let goals = self.goals().await?;
@@ -289,7 +293,12 @@ impl<'a> Report<'a> {
                     .map(|measure| layout::column(kind, measure, language))
                     .collect(),
             },
-            rows: self.rows(&measured, &goals, language),
+            rows: self.rows(
+                &measured,
+                previous.as_ref().map(|(_, earlier)| earlier),
+                &goals,
+                language,
+            ),
             service_level_goal: ServiceLevelGoal::common(goals.values().copied()),
             current,
             incomplete: measured.incomplete || previous.as_ref().is_some_and(|(_, earlier)| earlier.incomplete),

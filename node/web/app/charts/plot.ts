@@ -54,6 +54,8 @@ export function plotOptions(host: HTMLElement, current: () => ChartProps): uPlot
     Math.ceil(Math.max(0, ...texts.map((text) => ruler?.measureText(text).width ?? 0)));
   const axisLabels = () => [...(current().ticks ?? current().labels).values()];
   const labelWidth = () => widest([axisLabels().reduce((a, b) => (b.length > a.length ? b : a), "")]);
+  // The label with the most characters is not always the widest.
+  const overhang = () => Math.ceil(labelWidth() / 2) + 8;
   const isSingleLine = !bands.length && series.filter(({ isComparison }) => !isComparison).length === 1;
 
   const drawn = layers(current()).map(({ source, position, isBar }, layer): uPlot.Series => {
@@ -85,7 +87,7 @@ export function plotOptions(host: HTMLElement, current: () => ChartProps): uPlot
   return {
     width: host.clientWidth,
     height,
-    padding: [12, () => labelWidth() / 2, 0, 0],
+    padding: [12, () => overhang(), 0, 0],
     legend: { show: false },
     // The component draws the cursor, so that the keyboard and touch can move it too.
     cursor: { show: false },
@@ -116,7 +118,7 @@ export function plotOptions(host: HTMLElement, current: () => ChartProps): uPlot
       },
       {
         ...axis,
-        size: (_, values) => Math.max(widest(values ?? []) + 12, labelWidth() / 2),
+        size: (_, values) => Math.max(widest(values ?? []) + 12, overhang()),
         space: 40,
         grid: { stroke: color("--border"), width: 1 },
         ...(unit && { incrs: unit === "count" ? COUNT_STEPS : DURATION_STEPS }),

@@ -3,13 +3,33 @@ import { Button, Link } from "react-aria-components";
 import { GoalValue } from "@/charts";
 import { locale, t } from "@/i18n";
 import { Avatar, ChannelIcon, EmptyState, Panel, Select, Table, Tooltip, usePager } from "@/ui";
-import { formatValue } from "./format";
-import { dimensionsOf, hasList, SERVICE_LEVEL, type Summary } from "./model";
+import { changeOf, formatValue } from "./format";
+import { dimensionsOf, hasList, type Metric, SERVICE_LEVEL, type Summary } from "./model";
 import styles from "./Reports.module.css";
 import { useReportUrl } from "./useReportUrl";
 
 const PAGE_SIZE = 25;
 const BY_NAME = "name";
+/** A report with more metrics starts with its main ones. */
+const COLUMNS_MAX = 12;
+const COLUMN_SETS = ["main", "all"] as const;
+/** The parts of handle time, which are main metrics only for calls. */
+const CALL_METRICS = ["talk_time", "hold_time", "wrap_up_time"];
+
+type Values = Summary["current"]["totals"];
+
+function Change({ metric, now, before }: { metric: Metric; now?: number | null; before?: number | null }) {
+  const change = changeOf(metric, now, before);
+  // A rise from zero has no percentage.
+  const text = change?.text ?? (now && before === 0 && t("reports.versus", { value: formatValue(metric, 0) }));
+  if (!text) return null;
+  const tone = change?.isGood === undefined ? "neutral" : change.isGood ? "success" : "danger";
+  return (
+    <small className={styles.change} data-tone={tone}>
+      {text}
+    </small>
+  );
+}
 
 /** The rows of a report. A name filters the report, and a number opens its list. */
 export function Breakdown({ summary }: { summary: Summary }) {
@@ -29,6 +49,10 @@ export function Breakdown({ summary }: { summary: Summary }) {
   });
   const { rows, pager } = usePager(sorted, PAGE_SIZE, JSON.stringify([query, sort, sign]));
   const title = t("reports.breakdown");
+  const isWide = metrics.length > COLUMNS_MAX && report !== "business";
+  const showsAll = !isWide || search.get("columns") === "all";
+  const isMain = ({ key, headline }: Metric) => (CALL_METRICS.includes(key) ? query.channel === "voice" : headline);
+  const columns = metrics.filter((metric) => showsAll || isMain(metric) || metric.key === sort);
 
   function heading(key: string, label: string, definition?: string) {
     const Arrow = isAscending ? ArrowUp : ArrowDown;
@@ -51,8 +75,17 @@ export function Breakdown({ summary }: { summary: Summary }) {
     );
   }
 
-  function cells(values: Summary["current"]["totals"], goal: Summary["service_level_goal"], row?: string) {
-    return metrics.map((metric, index) => {
+  function cells(
+    values: Values,
+    earlier: Values | null | undefined,
+    goal: Summary["service_level_goal"],
+    row?: string,
+  ) {
+    return columns.map((metric) => {
+      const index = metrics.indexOf(metric);
+      // A row that is new counts from zero, unless the whole comparison period is empty.
+      const isCompared = Boolean(summary.previous?.totals[index]?.value);
+      const before = earlier?.[index]?.value ?? (metric.unit === "count" ? 0 : undefined);
       const { value, conversations } = values[index] ?? {};
       const text = value == null ? "–" : formatValue(metric, value);
       const content = hasList(report, metric, values[index]) ? (
@@ -71,6 +104,7 @@ export function Breakdown({ summary }: { summary: Summary }) {
           ) : (
             content
           )}
+          {isCompared && <Change metric={metric} now={value} before={before} />}
         </td>
       );
     });
@@ -84,13 +118,24 @@ export function Breakdown({ summary }: { summary: Summary }) {
     <Panel
       title={title}
       action={
-        <Select
-          size="sm"
-          aria-label={t("reports.groupBy")}
-          items={groupings}
-          value={by}
-          onChange={(id) => go({ by: id })}
-        />
+        <>
+          {isWide && (
+            <Select
+              size="sm"
+              aria-label={t("reports.columns")}
+              items={COLUMN_SETS.map((id) => ({ id, label: t(`reports.columns.${id}`) }))}
+              value={showsAll ? "all" : "main"}
+              onChange={(id) => go({ columns: id })}
+            />
+          )}
+          <Select
+            size="sm"
+            aria-label={t("reports.groupBy")}
+            items={groupings}
+            value={by}
+            onChange={(id) => go({ by: id })}
+          />
+        </>
       }
     >
       {rows.length ? (
@@ -98,11 +143,11 @@ export function Breakdown({ summary }: { summary: Summary }) {
           <thead>
             <tr>
               {heading(BY_NAME, summary.by_label)}
-              {metrics.map(({ key, label, definition }) => heading(key, label, definition))}
+              {columns.map(({ key, label, definition }) => heading(key, label, definition))}
             </tr>
           </thead>
           <tbody>
-            {rows.map(({ key, label, values, service_level_goal }) => (
+            {rows.map(({ key, label, values, previous, service_level_goal }) => (
               <tr key={key}>
                 <th scope="row">
                   <Link className={styles.name} href={href({ [by]: key })}>
@@ -115,14 +160,14 @@ export function Breakdown({ summary }: { summary: Summary }) {
                     <span className="truncate">{label}</span>
                   </Link>
                 </th>
-                {cells(values, service_level_goal, key)}
+                {cells(values, previous, service_level_goal, key)}
               </tr>
             ))}
           </tbody>
           <tfoot>
             <tr>
               <th scope="row">{t("reports.total")}</th>
-              {cells(summary.current.totals, summary.service_level_goal)}
+              {cells(summary.current.totals, summary.previous?.totals, summary.service_level_goal)}
             </tr>
           </tfoot>
         </Table>

@@ -7,6 +7,7 @@ import {
   ClipboardCheck,
   Clock,
   Coins,
+  Grid3x3,
   HeartCrack,
   Layers,
   LayoutDashboard,
@@ -29,6 +30,7 @@ import { ForbiddenPage } from "@/navigation/ForbiddenPage";
 import { NotFoundPage } from "@/navigation/StatusPages";
 import { useIsPhone } from "@/ui";
 import { AdherencePage } from "./AdherencePage";
+import { BusiestTimesPage } from "./BusiestTimesPage";
 import { CostsPage } from "./CostsPage";
 import { ChurnRiskPage } from "./insights/ChurnRiskPage";
 import { ContentGapsPage } from "./insights/ContentGapsPage";
@@ -39,6 +41,7 @@ import { SchedulesPage } from "./SchedulesPage";
 
 const PAGES = [
   { id: "overview", group: "conversations", icon: LayoutDashboard },
+  { id: "busiest-times", group: "conversations", icon: Grid3x3 },
   { id: "queues", group: "conversations", icon: Layers },
   { id: "channels", group: "conversations", icon: MessagesSquare },
   { id: "tags", group: "conversations", icon: Tags },
@@ -59,6 +62,7 @@ const PAGES = [
 ] as const;
 
 const SPECIAL_PAGES: Record<string, () => ReactElement> = {
+  "busiest-times": BusiestTimesPage,
   topics: TopicsPage,
   "content-gaps": ContentGapsPage,
   "churn-risk": ChurnRiskPage,
@@ -68,7 +72,7 @@ const SPECIAL_PAGES: Record<string, () => ReactElement> = {
 };
 
 /** The URL parameters that carry over from one report to another. */
-const SHARED = new Set(["period", "from", "to", "compare", "time_zone", ...DIMENSIONS]);
+const SHARED = new Set(["period", "from", "to", "compare", "time_zone", "columns", ...DIMENSIONS]);
 
 /** The navigation and the current page of Reports. A phone shows one of the two at a time. */
 export function ReportsLayout(): ReactElement {

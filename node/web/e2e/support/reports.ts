@@ -22,11 +22,17 @@ export function reportsPage(page: Page) {
         .click();
       await page.getByRole("option", { name: option, exact: true }).click();
     },
-    /** Returns the text of a row's cells by column heading. */
+    /** Returns the text of a row's cells by column heading, without the changes from the comparison period. */
     async values(name: string): Promise<Record<string, string | undefined>> {
       await expect(row(name)).toBeVisible();
       const [, ...headings] = await table.getByRole("columnheader").allTextContents();
-      const cells = await row(name).getByRole("cell").allTextContents();
+      const cells = await row(name)
+        .getByRole("cell")
+        .evaluateAll((all) =>
+          all.map((cell) =>
+            [...cell.childNodes].map((node) => (node.nodeName === "SMALL" ? "" : node.textContent)).join(""),
+          ),
+        );
       return Object.fromEntries(headings.map((heading, index) => [heading, cells[index]]));
     },
     async exportAs(name: string) {

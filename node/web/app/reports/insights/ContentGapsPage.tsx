@@ -30,8 +30,16 @@ export function ContentGapsPage() {
   const checkAll = source === "bots" && (
     <LinkButton href={href({ source: "all" })}>{t("insights.gaps.checkAll")}</LinkButton>
   );
+  const actions = (
+    <>
+      <LinkButton size="sm" variant="ghost" href="/knowledge/failed-searches">
+        {t("insights.gaps.searches")}
+      </LinkButton>
+      {result.data && <Definitions terms={[...terms, methodOf(result.data.coverage)]} />}
+    </>
+  );
   return (
-    <SettingsPage wide actions={result.data && <Definitions terms={[...terms, methodOf(result.data.coverage)]} />}>
+    <SettingsPage wide actions={actions}>
       <Toolbar dimensions={FILTERS}>
         <Select
           size="sm"
@@ -42,6 +50,7 @@ export function ContentGapsPage() {
         />
       </Toolbar>
       <Coverage result={result} />
+      {result.isLoading && source === "all" && <Banner tone="info">{t("insights.gaps.checking")}</Banner>}
       <Loaded query={result}>
         {({ gaps, truncated }) => (
           <>

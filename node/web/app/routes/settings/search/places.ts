@@ -5,9 +5,14 @@ import {
   CalendarRange,
   ClipboardCheck,
   Coins,
+  Grid3x3,
   type LucideIcon,
+  Smile,
+  Tags,
+  Timer,
   Upload,
   UserRound,
+  Users,
 } from "lucide-react";
 import type { Module } from "@/data";
 import { isMessageKey, type MessageKey, t } from "@/i18n";
@@ -31,11 +36,16 @@ export interface Place {
 
 type Row = [id: Suffix<MessageKey, "finder.page.">, href: string, LucideIcon, trail: MessageKey, needs: Permission[]];
 
-/** The settings that are part of other screens. The user needs all of the permissions. */
+/** The settings and reports that are part of other screens. The user needs all of the permissions. */
 const ELSEWHERE: Row[] = [
   ["contact-import", "/contacts", Upload, "shell.nav.contacts", ["contacts:write", "contacts:merge"]],
   ["schedules", "/reports/schedules", CalendarClock, "shell.nav.reports", ["reports:read", "settings:read"]],
   ["costs", "/reports/costs", Coins, "shell.nav.reports", ["reports:read", "settings:read"]],
+  ["busiest-times", "/reports/busiest-times", Grid3x3, "shell.nav.reports", ["reports:read"]],
+  ["agent-report", "/reports/agents", Users, "shell.nav.reports", ["reports:read"]],
+  ["tag-report", "/reports/tags", Tags, "shell.nav.reports", ["reports:read"]],
+  ["sla-report", "/reports/sla", Timer, "shell.nav.reports", ["reports:read"]],
+  ["satisfaction-report", "/reports/satisfaction", Smile, "shell.nav.reports", ["reports:read"]],
   ["workforce", "/workforce", CalendarRange, "shell.nav.workforce", ["workforce:read"]],
   ["quality", "/quality/scorecards", ClipboardCheck, "shell.nav.quality", ["quality:manage"]],
 ];

@@ -136,7 +136,11 @@ test("a reply stays unread if the code that shows it cannot be downloaded", asyn
 });
 
 test.describe("a customer with several chats", () => {
-  test.use({ tenantExtra: `widget = [{ name = "shop", fields = [{ name = "email", type = "email" }] }]` });
+  test.use({
+    tenantExtra: `
+      routing = { open_per_channel = 2 }
+      widget = [{ name = "shop", fields = [{ name = "email", type = "email" }] }]`,
+  });
 
   test("is remembered, follows a merge and sees a split at once", async ({ chat, page, mia, sue }) => {
     const email = page.locator('#start-form [name="email"]');

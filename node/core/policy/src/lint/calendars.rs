@@ -45,13 +45,13 @@ impl Linter<'_> {
                 .iter()
                 .map(|exception| ExceptionDate::parse(&exception.date));
             // Beside holidays that repeat, a single date is a special closure and not the end of a list.
-            let repeats = (dates.clone()).any(|date| date.is_ok_and(|date| !matches!(date, ExceptionDate::Once(_))));
-            let last = dates.filter_map(|date| match date {
+            let dated = Vec::from_iter(dates.filter_map(|date| match date {
                 Ok(ExceptionDate::Once(date)) => Some(date),
                 _ => None,
-            });
-            if let Some(last) = last.max()
-                && !repeats
+            }));
+            let is_special = dated.len() == 1 && calendar.exceptions.len() > 1;
+            if let Some(last) = dated.into_iter().max()
+                && !is_special
                 && days_until(last, now_ms) < HOLIDAYS_AHEAD_DAYS
             {
                 let why = format!("the last dated exception is {last}; add any holidays after that date");

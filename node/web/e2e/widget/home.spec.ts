@@ -35,6 +35,10 @@ test("the home screen leads with search and conversations, and keeps the form fo
   await chat.shows("within 30 days");
   await expect(chat.newChat).toBeInViewport({ ratio: 1 });
   await checkPage(page, "home-search");
+  // From here on, the node refuses `report_failure` as an unknown field, as a 1.0 node does.
+  await page.route("**/v1/articles/search", (route) =>
+    route.continue({ postData: route.request().postData()?.replace("report_failure", "future_field") }),
+  );
   await search.fill("gift wrapping");
   await chat.shows("No articles found.");
 

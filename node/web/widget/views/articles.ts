@@ -1,4 +1,4 @@
-import type { RestClient, Schemas } from "@kaiwa/sdk";
+import { ApiError, type RestClient, type Schemas } from "@kaiwa/sdk";
 import { ChevronDown, Search } from "lucide";
 import type { Attributes } from "../context";
 import { addStyles, h, icon, memo, setChildren } from "../dom";
@@ -14,6 +14,18 @@ const DEBOUNCE_MS = 400;
 const GREETING_LENGTH_MAX = 5;
 /** A longer question is left out rather than cut, because redaction would miss half a card number. */
 const QUESTION_LENGTH_MAX = 300;
+
+/** Searches for `text`. With `reportsFailure`, a search that finds nothing counts in the report of failed searches. */
+async function findArticles(http: RestClient, text: string, reportsFailure: boolean): Promise<{ articles: Article[] }> {
+  const body = { text, language: language.replace(/-.*/, ""), report_failure: reportsFailure || undefined };
+  try {
+    return await http.json("POST", "/v1/articles/search", body);
+  } catch (error) {
+    // During a rolling upgrade, a 1.0 node refuses the field.
+    if (reportsFailure && error instanceof ApiError && !error.isTemporary) return findArticles(http, text, false);
+    throw error;
+  }
+}
 
 /** Lists and searches help articles. Below the form that starts a chat, it suggests some for the draft. */
 export function articlesView(messenger: Messenger, signal: AbortSignal) {
@@ -83,11 +95,8 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
 
   async function search(text: string) {
     const http = signal.aborted ? undefined : messenger.chat?.http;
-    const body = { text, language: language.replace(/-.*/, ""), report_failure: text === field.value.trim() };
     let notice = t("articles.none");
-    const request = text
-      ? http?.json<{ articles: Article[] }>("POST", "/v1/articles/search", body)
-      : http && featured(http);
+    const request = http && (text ? findArticles(http, text, text === field.value.trim()) : featured(http));
     const result = await request?.catch((error) => {
       notice = errorText(error);
       return report(error);

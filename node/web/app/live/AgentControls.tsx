@@ -51,7 +51,7 @@ export function AgentControls({ agent: { id, name, presence } }: { agent: Agent 
     const errors = results.flatMap(({ error }) => error ?? []);
     const done = t("live.control.reassigned", { count: results.length - errors.length });
     if (!errors.length) return toast.success(done);
-    toast.error(t("live.control.notReassigned", { count: errors.length, total: results.length, name }), {
+    toast.error(t("agent.notReassigned", { count: errors.length, total: results.length, name }), {
       description: [...new Set(errors.map(errorMessage))].join(" "),
     });
   }

@@ -31,7 +31,7 @@ export function OutOfOfficeDialog({ agent, onClose }: { agent: string; onClose: 
     refreshLists();
     const errors = results.flatMap(({ error }) => error ?? []);
     if (errors.length)
-      toast.error(t("live.control.notReassigned", { count: errors.length, total: results.length, name }), {
+      toast.error(t("agent.notReassigned", { count: errors.length, total: results.length, name }), {
         description: [...new Set(errors.map(errorMessage))].join(" "),
       });
     else toast.success(t(body.enabled ? "agent.absence.isOn" : "agent.absence.isOff"));

@@ -49,7 +49,7 @@ impl Linter<'_> {
                 Ok(ExceptionDate::Once(date)) => Some(date),
                 _ => None,
             }));
-            let is_special = dated.len() == 1 && calendar.exceptions.len() > 1;
+            let is_special = dated.len() == 1 && calendar.settings.exceptions.len() > 1;
             if let Some(last) = dated.into_iter().max()
                 && !is_special
                 && days_until(last, now_ms) < HOLIDAYS_AHEAD_DAYS

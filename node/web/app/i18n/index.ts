@@ -179,10 +179,13 @@ export const serverText = (text: string): string =>
 /** Like {@link serverText}, with quotation marks instead of backticks. */
 export const serverPhrase = (text: string): string => serverText(text).replace(/`([^`]*)`/g, "“$1”");
 
+/** The first letter of a sentence that starts with a word. An address, a URL or a field's name keeps its case. */
+const FIRST_LETTER = /^[a-z](?=[a-z'’-]*[,:;.]?(?:\s|$))/;
+
 /** Like {@link serverPhrase}, for an error that stands alone. Unknown text follows a general sentence about `code`. */
 export function serverSentence(text: string, code = ""): string {
   const phrase = serverPhrase(text);
-  if (!translator || !text) return phrase.replace(/^./, (first) => first.toUpperCase());
+  if (!translator || !text) return phrase.replace(FIRST_LETTER, (first) => first.toUpperCase());
   if (translateReason(text)) return phrase;
   const key = `reasons.code.${code}`;
   return t("reasons.explained", { summary: t(isMessageKey(key) ? key : "reasons.problem"), detail: phrase });

@@ -41,7 +41,7 @@ describe.each(LANGUAGES.filter((tag) => tag !== "en"))("the catalog %s", (langua
 
 test("a call of `t` with a literal key passes every argument of its message", () => {
   const app = join(import.meta.dirname, "..");
-  const needed = new Map<string, string[]>(
+  const needed = new Map<string, Set<string>>(
     AREAS.flatMap((area) =>
       Object.entries(argumentsByKey(readCatalog("en", area))).map(([key, names]) => [`${area}.${key}`, names] as const),
     ),

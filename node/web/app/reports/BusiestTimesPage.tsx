@@ -90,8 +90,9 @@ function HeatMap({ summary, isAverage }: { summary: Summary; isAverage: boolean 
               {WEEKDAYS.map((id, day) => {
                 const value = values[day * 24 + hour];
                 const shade = Math.round(((value ?? 0) / peak) * SHADE_MAX_PERCENT);
+                const background = `color-mix(in srgb, var(--accent-solid) ${shade}%, var(--bg))`;
                 return (
-                  <td key={id} style={{ background: `color-mix(in srgb, var(--accent-solid) ${shade}%, var(--bg))` }}>
+                  <td key={id} style={value ? { background } : { color: "var(--text-muted)" }}>
                     {value?.toLocaleString(locale, { maximumFractionDigits: 1 }) ?? "–"}
                   </td>
                 );

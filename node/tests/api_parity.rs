@@ -389,7 +389,7 @@ pub(crate) async fn whole_conversation(nodes: Nodes) -> Nodes {
     let kinds = &document["components"]["schemas"]["EntryContent"]["discriminator"]["mapping"];
     let mut all: BTreeSet<String> = kinds.as_object().unwrap().keys().cloned().collect();
     // These nodes have no mail server or messaging service.
-    all.retain(|kind| !["email", "channel_event", "download_failed"].contains(&kind.as_str()));
+    all.retain(|kind| !["email", "transcript_emailed", "channel_event", "download_failed"].contains(&kind.as_str()));
     assert_eq!(all, chat.kinds, "every kind of entry is compared");
     chat.nodes
 }

@@ -152,6 +152,7 @@ impl AnyQuery {
                 routing::platform::appearances::APPEARANCES_SINCE
             }
             WireQuery::ResponsesSince(_) => routing::response::RESPONSES_SINCE,
+            WireQuery::Search(search) if search.sort.key == SortKey::Activity => routing::helpdesk::ACTIVITY_SINCE,
             WireQuery::MeasureConversations(request) => {
                 let versions = request.measures.iter().map(|measure| measure.metric.since());
                 versions.max().unwrap_or(1)

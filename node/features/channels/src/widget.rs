@@ -154,10 +154,10 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Load
     let mut widget: Widget = state.resource(tenant, name).await?.ok_or_else(|| unknown(name))?;
     let translations = state.translations(tenant).await?;
     add_translations(&mut widget, &translations);
-    let somebody = Identity::for_customer(tenant, CustomerId("visitor".to_owned()));
+    let visitor = Identity::for_customer(tenant, CustomerId("visitor".to_owned()));
     // Routing rules can send each widget's chats to another queue.
     let attributes = Attributes::from([(CHAT_WIDGET.to_owned(), Attribute::Text(name.to_owned()))]);
-    let availability = prospect(state, &somebody, web_chat(), attributes).await?;
+    let availability = prospect(state, &visitor, web_chat(), attributes).await?;
     let notifications = match &widget.push_channel {
         Some(account) => push::web_config(state, tenant, account).await?,
         None => None,

@@ -46,8 +46,6 @@ export function visibleAttributes({
     if (name === "automatic" && value !== "no-reply") continue;
     // On an outbound call, this is the caller ID.
     if (name === "dialed" && attributes["token.callee"]) continue;
-    // The conversation's icon and title show it.
-    if (key === "staff.logged_as") continue;
     const identity = JSON.stringify([name, value]);
     if (!distinct.get(identity)?.verification?.verified)
       distinct.set(identity, { key, name, value, verification: attribute_verification?.[key] });

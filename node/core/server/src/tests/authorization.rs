@@ -35,7 +35,7 @@ pub(crate) fn body_for(path: &str, epoch: u64) -> Value {
         "close" | "reopen" | "resume" | "pause" | "offer/accept" | "wrap-up/finish" => json!({"epoch": epoch}),
         "transfer" => json!({"epoch": epoch, "to": {"kind": "queue", "queue": QUEUE}}),
         "override" => json!({"change": {"priority": 9}}),
-        "pull" | "push-subscription" | "grants/{grant}" | "followers/{agent}" => json!({}),
+        "pull" | "star" | "push-subscription" | "grants/{grant}" | "followers/{agent}" => json!({}),
         "assign" => json!({"agent": AIKO}),
         "offer/decline" => json!({"epoch": epoch, "reason": "busy"}),
         "invitations" => json!({"epoch": epoch, "agent": BERT, "role": "consult"}),

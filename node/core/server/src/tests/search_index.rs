@@ -253,10 +253,8 @@ async fn chat_continues_while_the_index_is_down() {
     let saved = json!({"name": "Flowers", "filter": {"text": "wisteria"}});
     rig.post("/v1/views", &agent("aiko"), saved).await.ok();
     let views = rig.get("/v1/views", &agent("aiko")).await.ok()["views"].take();
-    assert_eq!(
-        json!([views[0]["count"], views[8]["name"], views[8]["count"]]),
-        json!([1, "Flowers", null])
-    );
+    let saved = views.as_array().unwrap().iter().find(|view| view["name"] == "Flowers");
+    assert_eq!(json!([views[0]["count"], saved.unwrap()["count"]]), json!([1, null]));
     write(&rig, &format!("/v1/conversations/{id}"), "ann", "hello again").await;
     let path = format!("/v1/admin/tenants/{OWN_TENANT}/search-index");
     let status = rig.admin("GET", &path, None).await.ok();

@@ -337,6 +337,11 @@ async fn a_visit_lists_recent_pages_without_touching_the_conversation() {
 #[tokio::test]
 async fn a_merged_chat_leads_only_to_the_customers_own_chat_and_is_not_abandoned() {
     let (rig, ann, sue) = (crate::tests::rig().await, customer("ann"), supervisor());
+    let settings = routing::settings::RoutingSettings {
+        open_per_channel: 2,
+        ..Default::default()
+    };
+    rig.run(OWN_TENANT, routing::command::Command::PutRouting { settings });
     let (id, _) = rig.assigned_conversation().await;
     let path = |action: &str| format!("/v1/conversations/{id}/{action}");
     let reply = json!({"body": {"text": "Hello"}});

@@ -176,8 +176,9 @@ async fn node_without_a_replica_serves_the_tenant() {
     held_by(&nodes, &[1, 2, 4]).await;
     let ann = token("k", Role::Customer, "ann");
     let (status, conversations) = nodes.call(Method::GET, "conversations", &ann, None).await;
+    // She has the original chat, and the one that was split off it.
     assert!(
-        status == 200 && conversations["conversations"].as_array().unwrap().len() == 1,
+        status == 200 && conversations["conversations"].as_array().unwrap().len() == 2,
         "{conversations}"
     );
 }

@@ -1,5 +1,5 @@
 import { locale, t } from "@/i18n";
-import { formatDuration } from "@/ui";
+import { formatDuration } from "@/ui/format";
 import type { Metric, Summary } from "./model";
 
 export function formatValue({ unit, currency }: Pick<Metric, "unit" | "currency">, value: number): string {

@@ -1,6 +1,9 @@
 import { expect, test } from "vitest";
+import { loadCatalog } from "@/i18n";
 import { changeOf } from "./format";
 import type { Metric } from "./model";
+
+await loadCatalog("reports");
 
 const change = (unit: Metric["unit"], current: number, previous: number) =>
   changeOf({ key: "metric", unit } as Metric, current, previous)?.text;

@@ -149,10 +149,11 @@ export function Entries({ conversation, rows: all }: { conversation: Conversatio
     rows.findLast(({ entry: { content } }) => content.kind === "merged" && content.conversation === id),
   );
   // Marking as spam also closes, and both entries have the same time.
+  // This runs outside the error boundary of each entry, so it must tolerate one without a change.
   const spamTimes = rows.flatMap(({ entry }) =>
     !isMalformed(entry) &&
     entry.content.kind === "updated" &&
-    entry.content.change.field === "spam" &&
+    entry.content.change?.field === "spam" &&
     entry.content.change.value
       ? entry.at_ms
       : [],

@@ -55,7 +55,9 @@ test("task 36: an administrator brands the widget, and the site matches the prev
   await group("Color").getByRole("button", { name: "Green" }).click();
   await group("Header color").getByLabel("Custom color").fill("#14213d");
   await field("Title").fill("Hana Tea");
-  await choose(page, "Add language", "German");
+  const texts = page.getByRole("region", { name: "Text and languages" });
+  await texts.getByRole("button", { name: "Add language" }).first().click();
+  await controls(page).option("German").click();
   await field("Title (German)").fill("Hanas Teeladen");
   await field("Away message").fill("Back after tea.");
   await choose(page, "Fallback language", "German");

@@ -297,6 +297,8 @@ async fn filters_match_exact_values(mut fixture: Fixture) {
     let (name, value) = pair("disposition", "solved");
     let cases: Vec<(Filter, &[u64])> = vec![
         (Filter::Id(id(2)), &[2]),
+        // More than OpenSearch allows as clauses, or in one `terms` query.
+        (Filter::Or((2..70_000).rev().map(id).map(Filter::Id).collect()), &[2]),
         (Filter::Status(Phase::WrapUp), &[1]),
         (Filter::Involved(AgentId(7)), &[1]),
         (Filter::Assignee(AgentId(7)), &[]),

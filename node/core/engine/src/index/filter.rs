@@ -18,9 +18,6 @@ use super::properties::{
 };
 use crate::query::{self, AssigneeFilter, ContactSelection, Replica, SearchContacts, SearchCriteria, SearchScope};
 
-/// The length up to which a list of IDs includes evicted conversations. Each is a clause, and OpenSearch allows 1,024.
-const IDS_MAX: usize = 500;
-
 /// Returns the names under which a custom field or attribute may be stored. A name with a prefix selects one writer.
 fn stored_names(name: &str) -> Vec<String> {
     let writers = [STAFF_ATTRIBUTES, TOKEN_ATTRIBUTES];
@@ -36,13 +33,9 @@ fn any<T>(values: impl IntoIterator<Item = T>, filter: impl Fn(T) -> Filter) -> 
 }
 
 /// Returns the filter of [`SearchCriteria::require_one_of`].
-fn one_of(replica: &Replica<'_>, list: &str) -> Result<Filter, EngineError> {
-    let ids: Vec<ConversationId> = list.split(',').filter_map(|id| id.parse().ok()).collect();
-    let (mut kept, evicted): (Vec<ConversationId>, Vec<ConversationId>) =
-        replica.with_tenant(|tenant| ids.into_iter().partition(|id| tenant.last_seq(*id).is_some()))?;
-    let remaining = IDS_MAX.saturating_sub(kept.len());
-    kept.extend(evicted.into_iter().take(remaining));
-    Ok(any(kept, Filter::Id))
+fn one_of(list: &str) -> Filter {
+    let ids = list.split(',').filter_map(|id| id.parse::<ConversationId>().ok());
+    any(ids, Filter::Id)
 }
 
 pub(super) fn in_queues(queues: &QueueScope) -> Filter {
@@ -124,7 +117,7 @@ pub(super) fn conversations(replica: &Replica<'_>, criteria: &SearchCriteria) ->
     for (name, value) in &criteria.fields {
         all.push(match name.as_str() {
             query::UNREAD_FIELD => is(UNREAD, value),
-            query::IDS_FIELD => one_of(replica, value)?,
+            query::IDS_FIELD => one_of(value),
             _ => any(stored_names(name), |name| field(&(name, value.clone()))),
         });
     }

@@ -138,8 +138,7 @@ pub(crate) const UNREAD_FIELD: &str = ":unread";
 pub(crate) const IDS_FIELD: &str = ":ids";
 
 impl SearchCriteria {
-    /// Accepts only these conversations. All that are in memory can match, which includes the unresolved ones. Of the
-    /// others, only the first are kept, up to 500 in total.
+    /// Accepts only these conversations.
     pub fn require_one_of(&mut self, conversations: &[ConversationId]) {
         let ids = Vec::from_iter(conversations.iter().map(ToString::to_string));
         self.fields.push((IDS_FIELD.to_owned(), ids.join(",")));

@@ -10,6 +10,8 @@ use crate::record::{Column, Record};
 
 /// The size of a page of facts, which is the most that OpenSearch allows by default. Tests use tiny pages.
 const SCAN_PAGE: usize = if cfg!(test) { 2 } else { 10_000 };
+/// The most values that OpenSearch allows in one `terms` query by default.
+const TERMS_MAX: usize = 65_536;
 
 pub(super) fn index_definition(alias: &str, shards: u64) -> Value {
     // kaiwa has already tokenized the text. The gap keeps a phrase from spanning two messages.
@@ -67,6 +69,12 @@ pub(super) fn query(condition: &Condition) -> Value {
         Condition::Or(any) if any.is_empty() => json!({"match_none": {}}),
         Condition::Or(any) => json!({"bool": {"should": queries(any), "minimum_should_match": 1}}),
         Condition::Not(excluded) => json!({"bool": {"filter": {"match_all": {}}, "must_not": query(excluded)}}),
+        Condition::Keywords(keywords) if keywords.len() > TERMS_MAX => {
+            let parts = keywords
+                .chunks(TERMS_MAX)
+                .map(|part| Condition::Keywords(part.to_vec()));
+            query(&Condition::Or(parts.collect()))
+        }
         Condition::Keywords(keywords) => json!({"terms": {"keywords": keywords}}),
         Condition::Range(column, min, max) => json!({"range": {column.name(): {"gte": min, "lte": max}}}),
         Condition::CreatedBefore(ms) => json!({"range": {"id": {"lt": format!("{ms:012x}")}}}),

@@ -25,8 +25,8 @@ pub const STAGED_LIFETIME_MS: Millis = 600_000;
 
 /// The name prefix of the collections whose records belong to a conversation in memory. They need log version 2.
 pub const CONVERSATION_COLLECTIONS: &str = "conversation/";
-/// The collection of the conversations that agents follow, by `AGENT/CONVERSATION`. An agent's views depend on it.
-pub const FOLLOWED_COLLECTION: &str = "notifications.followed";
+/// The collection of agents' follows and stars, by `AGENT/MARK/CONVERSATION`. An agent's views depend on it.
+pub const MARKS_COLLECTION: &str = "notifications.marks";
 /// The collection of finished SAML sign-ins, which detects replays. Nobody could sign in with SAML without it.
 pub const SAML_ATTEMPTS_COLLECTION: &str = "sso.saml_attempts";
 /// The log version from which the limits do not refuse the records for which [`RecordId::is_essential`] holds.

@@ -20,7 +20,7 @@ use crate::event::{ConversationChange, ConversationView, Event};
 use crate::ids::{AgentId, ConversationId, Millis, QueueId};
 use crate::platform::contacts::ContactUpdate;
 use crate::platform::out_of_office;
-use crate::platform::records::FOLLOWED_COLLECTION;
+use crate::platform::records::MARKS_COLLECTION;
 use crate::settings::resources::BLOCKLIST_KIND;
 use crate::view::QueueRates;
 
@@ -129,8 +129,8 @@ impl Tenant {
             for conversation in ids.filter_map(|id| id.key.parse().ok()) {
                 self.record_change(Change::RecordOf(conversation));
             }
-            let followed = records.heads.keys().filter(|id| id.collection == FOLLOWED_COLLECTION);
-            for agent in followed.filter_map(|id| id.key.split_once('/')?.0.parse().ok()) {
+            let marks = records.heads.keys().filter(|id| id.collection == MARKS_COLLECTION);
+            for agent in marks.filter_map(|id| id.key.split_once('/')?.0.parse().ok()) {
                 self.record_change(Change::ViewsOf(agent));
             }
             self.stored.records.commit(*records);

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use axum::extract::Query;
 use engine::http::input::{optional_integer, page_limit};
-use engine::notifications::{followed_by, starred_by};
+use engine::notifications::{Mark, marked_by};
 use engine::query::{
     self, AssigneeFilter, Direction, FoundConversations, RowSummary, SearchCriteria, Sort, SortKey, TimeBounds,
 };
@@ -90,11 +90,10 @@ pub struct ConversationListParams {
     /// Set to `me` for the conversations in which you were mentioned.
     #[param(pattern = "^me$")]
     pub mentioned: Option<String>,
-    /// Set to `me` for the conversations that you follow. It covers all unresolved ones, and resolved ones up to a total
-    /// of 500, starting with those that you followed last.
+    /// Set to `me` for the conversations that you follow.
     #[param(pattern = "^me$")]
     pub following: Option<String>,
-    /// Set to `me` for the conversations that you have starred. It has the same limit as `following`.
+    /// Set to `me` for the conversations that you have starred.
     #[param(pattern = "^me$")]
     pub starred: Option<String>,
     /// A comma-separated list of up to 100 conversation IDs, or `none` for an empty list.
@@ -357,10 +356,10 @@ impl ConversationListParams {
             }
         }
         if let Some(agent) = own_agent("following", self.following.as_deref(), identity)? {
-            criteria.require_one_of(&Box::pin(followed_by(state, identity.tenant, agent)).await?);
+            criteria.require_one_of(&Box::pin(marked_by(state, identity.tenant, agent, Mark::Follow)).await?);
         }
         if let Some(agent) = own_agent("starred", self.starred.as_deref(), identity)? {
-            criteria.require_one_of(&Box::pin(starred_by(state, identity.tenant, agent)).await?);
+            criteria.require_one_of(&Box::pin(marked_by(state, identity.tenant, agent, Mark::Star)).await?);
         }
         if let Some(list) = &self.ids {
             criteria.require_one_of(&id_list(list)?);

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use axum::extract::State;
 use engine::executor::list_resources;
 use engine::http::caller::Staff;
-use engine::notifications::starred_by;
+use engine::notifications::{Mark, marked_by};
 use engine::query::SearchCriteria;
 use engine::service::scope::{open_scope, served_queues};
 use engine::{AppState, Reply, query, routes};
@@ -120,7 +120,7 @@ async fn views_of(state: &AppState, identity: &Identity) -> Result<Vec<View>, Pr
         }
     }
     if let Some(agent) = identity.agent() {
-        let mut stars = Box::pin(starred_by(state, tenant, agent)).await?;
+        let mut stars = Box::pin(marked_by(state, tenant, agent, Mark::Star)).await?;
         stars.truncate(STARS_MAX);
         if let Some(view) = views.iter_mut().find(|view| view.id == "starred") {
             view.conversations = Some(stars);

@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use protocol::access::Permission;
 use routing::ids::{AgentId, ConversationId, Millis, QueueId, TenantId};
-use routing::platform::records::FOLLOWED_COLLECTION;
+use routing::platform::records::MARKS_COLLECTION;
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
@@ -37,9 +37,36 @@ use crate::service::records::{Batch, Collection, KeyRange};
 
 /// The notices that have not reached their recipients yet. A key starts with the [`outbox_time`] at which it is due.
 pub const OUTBOX: Collection<Notice> = Collection::new("notifications.outbox");
-/// The conversations that each member follows or has starred, by [`followed_key`] and [`starred_key`]. A write updates
-/// the member's views. The `notifications` feature writes it.
-pub const FOLLOWED: Collection<()> = Collection::new(FOLLOWED_COLLECTION);
+/// Each member's marks, by [`Mark::key`]. A write updates the member's views. The `notifications` feature writes it.
+pub const MARKS: Collection<()> = Collection::new(MARKS_COLLECTION);
+
+/// A member's mark on a conversation. It grants no access.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mark {
+    /// They are notified of its activity, and their colleagues see that.
+    Follow,
+    /// They want to find it again. Only they see it.
+    Star,
+}
+
+impl Mark {
+    /// Returns the name that stands for it in keys.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Follow => "follow",
+            Self::Star => "star",
+        }
+    }
+
+    /// Returns the key in [`MARKS`] that exists while `agent` has this mark on `conversation`.
+    pub fn key(self, agent: AgentId, conversation: ConversationId) -> String {
+        format!("{}{conversation}", self.prefix(agent))
+    }
+
+    fn prefix(self, agent: AgentId) -> String {
+        format!("{agent}/{}/", self.as_str())
+    }
+}
 
 /// What a member of staff is notified of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -186,36 +213,20 @@ pub async fn send(state: &AppState, tenant: TenantId, notice: &Notice) -> Result
     state.records(tenant).commit(batch).await.map(drop)
 }
 
-/// Returns the key in [`FOLLOWED`] that exists while `agent` follows `conversation`.
-pub fn followed_key(agent: AgentId, conversation: ConversationId) -> String {
-    format!("{agent}/{conversation}")
-}
-
-/// Returns the conversations that `agent` follows, most recently followed first. It reads only keys, which are in memory.
+/// Returns the conversations on which `agent` has `mark`, most recently marked first. It reads only keys, which are in
+/// memory.
 ///
 /// # Errors
 /// Fails if the cluster is unavailable.
-pub async fn followed_by(state: &AppState, tenant: TenantId, agent: AgentId) -> Result<Vec<ConversationId>, Problem> {
-    listed_under(state, tenant, format!("{agent}/")).await
-}
-
-/// Returns the key in [`FOLLOWED`] that exists while `agent` has starred `conversation`.
-pub fn starred_key(agent: AgentId, conversation: ConversationId) -> String {
-    format!("{agent}/starred/{conversation}")
-}
-
-/// Like [`followed_by`], for the conversations that `agent` has starred.
-///
-/// # Errors
-/// Fails if the cluster is unavailable.
-pub async fn starred_by(state: &AppState, tenant: TenantId, agent: AgentId) -> Result<Vec<ConversationId>, Problem> {
-    listed_under(state, tenant, format!("{agent}/starred/")).await
-}
-
-/// Returns the IDs that directly follow `prefix` in a key, newest first.
-async fn listed_under(state: &AppState, tenant: TenantId, prefix: String) -> Result<Vec<ConversationId>, Problem> {
+pub async fn marked_by(
+    state: &AppState,
+    tenant: TenantId,
+    agent: AgentId,
+    mark: Mark,
+) -> Result<Vec<ConversationId>, Problem> {
+    let prefix = mark.prefix(agent);
     let (store, range) = (state.records(tenant), KeyRange::prefix(prefix.clone()));
-    let mut keys = store.keys(FOLLOWED, range).await?;
+    let mut keys = store.keys(MARKS, range).await?;
     keys.sort_unstable_by_key(|(_, version)| Reverse(*version));
     let ids = keys
         .iter()

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use engine::actors::sink::{Sink, Subscription};
-use engine::notifications::{FOLLOWED, OUTBOX};
+use engine::notifications::{MARKS, OUTBOX};
 use engine::service::subjects::{About, Export, Retention, StoredKind};
 use engine::watch::Topic;
 use engine::{AppState, Feature};
@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::inbox::{DUE, INBOXES};
-use crate::{delivery, feed, following, intake, preferences, push, routes};
+use crate::{delivery, feed, intake, marks, preferences, push, routes};
 
 /// The node feature that notifies staff.
 pub struct NotificationsFeature;
@@ -28,14 +28,14 @@ impl Feature for NotificationsFeature {
     fn stored_kinds(&self) -> Vec<StoredKind> {
         let of_staff =
             |name, period| StoredKind::internal_records(name, About::Staff).kept_for(Retention::Other(period));
-        let followers = || About::Conversation(Export::Withheld("the employees who follow or star a conversation"));
+        let of_marks = || About::Conversation(Export::Withheld("the employees who follow or star a conversation"));
         vec![
             of_staff(OUTBOX.name(), "Until they are delivered"),
             of_staff(DUE.name(), "Until they are delivered"),
             of_staff(INBOXES.name(), "Until 100 newer notifications replace them"),
             of_staff(preferences::PEOPLE.name(), "Until the member is removed"),
-            StoredKind::internal_records(following::FOLLOWERS.name(), followers()),
-            StoredKind::internal_records(FOLLOWED.name(), followers()),
+            StoredKind::internal_records(marks::HOLDERS.name(), of_marks()),
+            StoredKind::internal_records(MARKS.name(), of_marks()),
             StoredKind::internal_records(feed::POSITION.name(), About::Nobody),
             StoredKind::internal_records(push::KEYS.name(), About::Nobody),
         ]

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use engine::actors::sink::Subscription;
-use engine::notifications::{NotificationKind as Kind, Recipients};
+use engine::notifications::{Mark, NotificationKind as Kind, Recipients};
 use engine::query::FeedRecord;
 use engine::service::records::{Batch, Collection, KeyRange, is_conflict};
 use engine::{AppState, query};
@@ -21,9 +21,9 @@ use routing::sla::SlaAlert;
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
 
-use crate::following;
 use crate::inbox::{self, DUE, INBOXES, Item};
 use crate::intake::Intake;
+use crate::marks;
 use crate::preferences::PEOPLE;
 use crate::reading::{THIRD_PARTY, ringing};
 
@@ -329,9 +329,7 @@ impl<'a> Follower<'a> {
             }
             EntryKind::Merged { .. } => {
                 if let Some(target) = self.intake.view(view.merged_into).await? {
-                    let followers = following::followers(&self.intake.store, id).await?;
-                    let add = |all: &mut BTreeSet<AgentId>| all.extend(followers.iter().copied());
-                    following::update(&self.intake.store, target.conversation, None, &add).await?;
+                    Box::pin(marks::merge(&self.intake.store, id, target.conversation)).await?;
                 }
             }
             _ => {}
@@ -459,7 +457,7 @@ impl<'a> Follower<'a> {
 
     async fn notify_followers(&mut self, item: &Item, except: &BTreeSet<AgentId>) -> Result<(), Problem> {
         let Some(id) = item.conversation else { return Ok(()) };
-        for agent in following::followers(&self.intake.store, id).await? {
+        for agent in marks::holders(&self.intake.store, id, Mark::Follow).await? {
             if !except.contains(&agent) {
                 self.intake.add(agent, item.clone()).await?;
             }

@@ -10,7 +10,7 @@ use axum::http::StatusCode;
 use channels::push::web::are_valid_keys;
 use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, PathParams, QueryParams};
-use engine::notifications::{FOLLOWED, NotificationKind, starred_key};
+use engine::notifications::{Mark, NotificationKind};
 use engine::service::records::{Batch, RecordStore, retry_on_conflict};
 use engine::service::workspace;
 use engine::watch::{Interest, Items, Loaded, Source, Topic, WatchRequest};
@@ -33,7 +33,7 @@ use crate::inbox::{self, INBOXES, ITEMS_MAX, Inbox, Item, NotificationDelivery};
 use crate::preferences::{Device, EmailDigest, NotificationChoice, NotificationEvent, PEOPLE, Person, QuietHours};
 use crate::push::{self, Standing};
 use crate::reading::{Member, Views, own_agent};
-use crate::{feed, following};
+use crate::{feed, marks};
 
 /// The most devices of one member. A new one replaces the oldest.
 const DEVICES_MAX: usize = 10;
@@ -678,7 +678,7 @@ async fn set_follower(
         false => _ = all.remove(&agent),
     };
     let store = state.records(identity.tenant);
-    let all = following::update(&store, conversation, Some(by), &change).await?;
+    let all = marks::update(&store, conversation, Mark::Follow, Some(by), &change).await?;
     present_followers(state, identity, &view, all).await
 }
 
@@ -698,7 +698,7 @@ async fn list_followers(
     PathParams(conversation): PathParams<ConversationId>,
 ) -> Reply<ConversationFollowers> {
     let view = state.authorize(&identity, Action::Read, conversation).await?;
-    let all = following::followers(&state.records(identity.tenant), conversation).await?;
+    let all = marks::holders(&state.records(identity.tenant), conversation, Mark::Follow).await?;
     present_followers(&state, &identity, &view, all).await
 }
 
@@ -759,20 +759,23 @@ async fn set_star(
     conversation: ConversationId,
     is_starred: bool,
 ) -> Result<StatusCode, Problem> {
-    let key = starred_key(own_agent(identity)?, conversation);
+    let agent = own_agent(identity)?;
     state.authorize(identity, Action::Read, conversation).await?;
-    let mut batch = Batch::default();
-    match is_starred {
-        true => batch.put_for_conversation(FOLLOWED, &key, &(), conversation),
-        false => batch.delete(FOLLOWED, &key),
+    // The feed moves the star if the conversation is merged.
+    feed::activate(state, identity.tenant).await?;
+    let change = |all: &mut BTreeSet<AgentId>| match is_starred {
+        true => _ = all.insert(agent),
+        false => _ = all.remove(&agent),
     };
-    state.records(identity.tenant).commit(batch).await?;
+    let store = state.records(identity.tenant);
+    marks::update(&store, conversation, Mark::Star, None, &change).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 /// Stars a conversation.
 ///
-/// Only you see the star, and it causes no notifications. List your starred conversations with `starred=me`.
+/// Only you see the star, and it causes no notifications. It moves to the target of a merge. List your starred
+/// conversations with `starred=me`.
 ///
 /// # Errors
 /// Returns `unknown_conversation` (404) if you may not see it.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use axum::http::{HeaderMap, StatusCode};
 use engine::metadata::accounts::{Account, AccountCommand};
-use engine::notifications::{FOLLOWED, Notice, NotificationKind, Recipients, followed_key, send};
+use engine::notifications::{MARKS, Mark, Notice, NotificationKind, Recipients, send};
 use engine::service::records::{Batch, KeyRange};
 use engine::watch::Watch;
 use protocol::access::Permission;
@@ -571,11 +571,8 @@ async fn a_follower_hears_of_replies_until_the_conversation_is_erased() {
     assert_eq!(fixture.bell(&sue).await.len(), 0);
     let store = fixture.rig.state.records(OWN_TENANT);
     assert_eq!(Inbox::load(&store, SUE).await.unwrap().1.items, []);
-    assert_eq!(
-        store.keys(crate::following::FOLLOWERS, KeyRange::all()).await.unwrap(),
-        []
-    );
-    assert_eq!(store.keys(FOLLOWED, KeyRange::all()).await.unwrap(), []);
+    assert_eq!(store.keys(crate::marks::HOLDERS, KeyRange::all()).await.unwrap(), []);
+    assert_eq!(store.keys(MARKS, KeyRange::all()).await.unwrap(), []);
 }
 
 #[tokio::test]
@@ -617,8 +614,8 @@ async fn the_following_view_has_what_the_member_follows() {
     assert_eq!(fixture.followed(&sue).await, [json!(id)]);
     // Conversations that were followed later, and have left memory, do not hide an open one.
     for number in 1..=500 {
-        let (key, mut batch) = (followed_key(SUE, ConversationId(number)), Batch::default());
-        batch.put_for_conversation(FOLLOWED, &key, &(), id.parse().unwrap());
+        let (key, mut batch) = (Mark::Follow.key(SUE, ConversationId(number)), Batch::default());
+        batch.put_for_conversation(MARKS, &key, &(), id.parse().unwrap());
         rig.state.records(OWN_TENANT).commit(batch).await.unwrap();
     }
     assert_eq!(fixture.followed(&sue).await, [json!(id)]);
@@ -641,6 +638,27 @@ async fn a_star_is_personal_and_does_not_follow() {
     assert!(fixture.followed(&sue).await.is_empty());
     assert_eq!(rig.call("DELETE", &star, &sue, json!(null)).await.status, 204);
     assert_eq!(rig.get(list, &sue).await.ok()["total"], 0);
+}
+
+#[tokio::test]
+async fn the_target_of_a_merge_gets_the_stars_and_followers() {
+    let (fixture, sue) = (Fixture::new().await, supervisor());
+    let rig = &fixture.rig;
+    let source = rig.waiting_conversation().await;
+    let chat = json!({"channel": "web_chat"});
+    let started = rig.post("/v1/conversations", &customer("ben"), chat).await.ok();
+    let target = started["receipt"]["conversation"].as_str().unwrap();
+    for mark in ["star".to_owned(), format!("followers/{SUE}")] {
+        let path = format!("/v1/conversations/{source}/{mark}");
+        assert!(rig.call("PUT", &path, &sue, json!({})).await.status.is_success());
+    }
+    let merge = format!("/v1/conversations/{target}/merge");
+    rig.post(&merge, &sue, json!({"source": source})).await.ok();
+    fixture.settle().await;
+    let list = rig.get("/v1/conversations?starred=me", &sue).await.ok();
+    assert_eq!(list["total"], 1);
+    assert_eq!(list["conversations"][0]["conversation"], target);
+    assert!(fixture.followed(&sue).await.contains(&json!(target)));
 }
 
 #[tokio::test]

@@ -154,11 +154,12 @@ impl SearchCriteria {
         self.fields.iter().any(|(name, _)| name == UNREAD_FIELD)
     }
 
-    /// Returns whether [unanswered transcripts](is_unanswered_transcript) are left out. The encoding is frozen, so this
-    /// follows from leaving out the quarantine, as ordinary lists do. A filter on their attribute still finds them.
+    /// Returns whether [unanswered transcripts](is_unanswered_transcript) are left out. Every search does so, unless it
+    /// names them by number, ID or source.
     pub(crate) fn hides_transcripts(&self) -> bool {
-        let names_them = |name: &str| name.trim_start_matches("staff.") == TRANSCRIPT_OF.trim_start_matches("staff.");
-        self.quarantine == Some(false) && !self.fields.iter().any(|(name, _)| names_them(name))
+        let source = TRANSCRIPT_OF.trim_start_matches("staff.");
+        let names_them = |name: &str| name == IDS_FIELD || name.trim_start_matches("staff.") == source;
+        self.number.is_none() && !self.fields.iter().any(|(name, _)| names_them(name))
     }
 
     /// Returns whether a [`Search`] with these conditions and `text` may need the index.

@@ -127,6 +127,12 @@ async fn an_emailed_transcript_is_an_entry_of_its_chat_and_not_in_lists() {
     let listed = async |url: &str| rig.get(url, &sue).await.ok()["conversations"].clone();
     let copies = listed(&format!("/v1/conversations?field=staff.transcript_of:{id}")).await;
     assert_eq!(copies[0]["conversation"], sent["conversation"]);
+    let by_id = listed(&format!(
+        "/v1/conversations?ids={}",
+        sent["conversation"].as_str().unwrap()
+    ))
+    .await;
+    assert_eq!(by_id[0]["conversation"], sent["conversation"]);
     assert_eq!(listed("/v1/conversations").await.as_array().unwrap().len(), 1);
     let history = listed("/v1/contacts/ann/conversations?previews=true").await;
     assert_eq!(history.as_array().unwrap().len(), 1);

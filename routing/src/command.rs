@@ -708,8 +708,8 @@ pub enum Command {
         /// The phone number or address at which to reach the customer.
         contact: String,
     },
-    /// Records the customer's satisfaction (CSAT) rating. A conversation can be rated once, after it has been assigned
-    /// to an agent.
+    /// Records the customer's satisfaction (CSAT) rating. A conversation can be rated after it has been assigned to an
+    /// agent. From log version 2, another rating replaces the first.
     Rate {
         /// The conversation that the customer rates.
         conversation: ConversationId,

@@ -32,7 +32,7 @@ pub struct Redaction {
     pub body: Body,
     /// The new values of the text attributes that repeat the removed text.
     pub attributes: BTreeMap<String, String>,
-    /// The staff member or API key that requests the redaction.
+    /// The staff member or API key that requests the redaction. A customer can request only a [`Revision`].
     pub by: Principal,
 }
 

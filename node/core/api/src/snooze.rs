@@ -155,9 +155,11 @@ pub async fn request_human(ActionRequest(on, EmptyRequest {}): ActionRequest<Emp
 
 /// Submits the customer's satisfaction rating of a conversation.
 ///
+/// From log version 2, another rating replaces the earlier one of the same agent.
+///
 /// # Errors
 /// Returns `forbidden` if the caller is not a customer, `wrong_state` if no agent has been assigned yet, and
-/// `already_exists` if the conversation has already been rated.
+/// `already_exists` if the conversation has a rating that cannot be replaced.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/rating", tag = "feedback", request_body = RatingBody,
     params(("conversation" = String, Path, description = "The ID of the conversation.")),

@@ -86,6 +86,8 @@ pub struct WidgetResponse {
     pub transcript_email: bool,
     /// Whether unread replies are emailed to a customer whose conversation has an `email` attribute.
     pub email_replies: bool,
+    /// How many open chats a customer can have. At this limit, starting a chat continues their newest one.
+    pub open_chats_max: u16,
     /// Whether `in_audience` or the proactive messages depend on the customer.
     /// If so, a client that has a token gets them from
     /// `GET /v1/me/widgets/{widget}/proactive-messages`.
@@ -187,6 +189,7 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Load
         callbacks: options.callbacks,
         transcript_email: options.transcript_email && widget.email_transcripts,
         email_replies: options.email_replies,
+        open_chats_max: options.open_chats_max,
         has_segments: !segments.is_empty(),
         team,
         availability,

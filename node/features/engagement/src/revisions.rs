@@ -19,7 +19,7 @@ use protocol::frames::Text;
 use routing::command::{Author, Command, Principal, RedactedKind, Redaction, Revision};
 use routing::conversation::files::ORIGINAL_EMAIL;
 use routing::event::{ConversationView, DELETED, Entry, EntryKind, PLACEHOLDER};
-use routing::ids::{AgentId, ConversationId, FileId, Millis, Seq, TenantId};
+use routing::ids::{AgentId, ConversationId, CustomerId, FileId, Millis, Seq, TenantId};
 use routing::platform::feature_history::FeatureEntry;
 use routing::platform::keys::Slot;
 use runtime::limits::ENTRIES_PAGE_MAX;
@@ -28,6 +28,9 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
+
+/// How long a customer can edit or delete a message, so that they cannot rewrite what an agent has acted on.
+const CUSTOMER_WINDOW_MS: Millis = 15 * 60_000;
 
 /// Returns the public routes that revise entries and read their history.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -120,24 +123,34 @@ pub(crate) async fn current_version(
     seq: Seq,
 ) -> Result<(Entry, Option<Slot>), Problem> {
     let found = state.query(tenant, query::EntryVersion { conversation, seq }).await?;
-    found.ok_or_else(|| Problem::not_found("unknown_entry", format!("the conversation has no entry {seq}")))
+    found.ok_or_else(|| unknown_entry(seq))
 }
 
-/// Returns the member of staff or the key that wrote an entry, the kind of its replacement, and its text.
-fn authorship(kind: &EntryKind) -> Option<(Principal, RedactedKind, Text)> {
-    let staff = |author: &Author| match author {
+fn unknown_entry(seq: Seq) -> Problem {
+    Problem::not_found("unknown_entry", format!("the conversation has no entry {seq}"))
+}
+
+fn not_recallable(detail: &str) -> Problem {
+    Problem::new(StatusCode::CONFLICT, "not_recallable", detail)
+}
+
+/// Returns who wrote an entry, the kind of its replacement, and its text. `customer` is the conversation's customer, if
+/// they are the caller.
+fn authorship(kind: &EntryKind, customer: Option<&CustomerId>) -> Option<(Principal, RedactedKind, Text)> {
+    let writer = |author: &Author| match author {
+        Author::Customer => customer.cloned().map(Principal::Customer),
         Author::Agent { agent, .. } | Author::Participant { agent } => Some(Principal::Agent(*agent)),
         Author::Supervisor(by) => Some(by.clone()),
         _ => None,
     };
     Some(match kind {
-        EntryKind::Message { author, body } => (staff(author)?, RedactedKind::Message(author.clone()), body.into()),
+        EntryKind::Message { author, body } => (writer(author)?, RedactedKind::Message(author.clone()), body.into()),
         EntryKind::Note { by, body } => (by.clone(), RedactedKind::Note(by.clone()), body.into()),
         EntryKind::Whisper { agent, body } => (Principal::Agent(*agent), RedactedKind::Whisper(*agent), body.into()),
         EntryKind::File {
             author, name, private, ..
         } if name != ORIGINAL_EMAIL => {
-            let by = staff(author)?;
+            let by = writer(author)?;
             let kind = match private {
                 true => RedactedKind::Note(by.clone()),
                 false => RedactedKind::Message(author.clone()),
@@ -156,7 +169,7 @@ async fn check_recallable(
     entry: &Entry,
 ) -> Result<(), Problem> {
     let seq = entry.seq;
-    let refuse = |detail: &str| Err(Problem::new(StatusCode::CONFLICT, "not_recallable", detail));
+    let refuse = |detail: &str| Err(not_recallable(detail));
     if entry.kind.for_customer() {
         if !view.live || view.channel.is_spoken() {
             return refuse("only web chat can recall a message; send a correction instead");
@@ -205,12 +218,21 @@ async fn revise(
     let tenant = identity.tenant;
     let view = state.authorize(identity, Action::Read, conversation).await?;
     let (entry, expected) = current_version(state, tenant, conversation, seq).await?;
-    let own = authorship(&entry.kind).filter(|(by, ..)| *by == identity.principal());
+    let is_customer = identity.customer().is_some();
+    if is_customer && !entry.kind.for_customer() {
+        return Err(unknown_entry(seq));
+    }
+    let own = authorship(&entry.kind, identity.customer()).filter(|(by, ..)| *by == identity.principal());
     let Some((by, kind, previous)) = own else {
         return Err(Problem::forbidden(
             "only its author can edit or delete a message or note",
         ));
     };
+    if is_customer && runtime::clock::now_ms() > entry.at_ms + CUSTOMER_WINDOW_MS {
+        return Err(not_recallable(
+            "a customer can change a message for 15 minutes; send a correction instead",
+        ));
+    }
     check_recallable(state, tenant, &view, &entry).await?;
     let file = match &entry.kind {
         EntryKind::File { file, .. } => Some(*file),
@@ -252,7 +274,13 @@ async fn revise(
     }
     // The entry comes last, so that an interrupted request can be retried.
     if let Some(file) = file {
-        delete_file(state, identity, file).await?;
+        match delete_file(state, identity, file).await {
+            // A customer must not learn of a legal hold.
+            Err(problem) if is_customer && problem.code == "legal_hold" => {
+                return Err(not_recallable("the file can no longer be deleted"));
+            }
+            result => result?,
+        }
     }
     let record = StoredRevision {
         of: seq,
@@ -292,13 +320,14 @@ pub struct EditEntryRequest {
 ///
 /// - 403 `forbidden` if you did not write the entry.
 /// - 404 `unknown_conversation` or `unknown_entry` if there is no such conversation or entry.
-/// - 409 `not_recallable` if the text was sent by email or through another service.
+/// - 409 `not_recallable` if the text was sent by email or through another service, or if you are a customer and it is
+///   more than 15 minutes old.
 /// - 422 `invalid_value` if the entry is not text, or was deleted or redacted as a whole.
 #[utoipa::path(
     patch, path = "/v1/conversations/{conversation}/entries/{seq}", tag = "messages", request_body = EditEntryRequest,
     params(("conversation" = String, Path, description = "`conv_…`"), ("seq" = u64, Path, description = "The sequence number of the entry.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:write")), ("x-audit" = json!("always: revise_entry")))
+    extensions(("x-permission" = json!("customer | conversations:handle | conversations:write")), ("x-audit" = json!("always: revise_entry")))
 )]
 pub async fn edit_entry(
     State(state): State<AppState>,
@@ -318,13 +347,14 @@ pub async fn edit_entry(
 ///
 /// - 403 `forbidden` if you did not write the entry.
 /// - 404 `unknown_conversation` or `unknown_entry` if there is no such conversation or entry.
-/// - 409 `not_recallable` if the text was sent by email or through another service.
+/// - 409 `not_recallable` if the text was sent by email or through another service, or if you are a customer and it is
+///   more than 15 minutes old.
 /// - 409 `legal_hold` if the entry is a file and the conversation is under a legal hold.
 #[utoipa::path(
     delete, path = "/v1/conversations/{conversation}/entries/{seq}", tag = "messages",
     params(("conversation" = String, Path, description = "`conv_…`"), ("seq" = u64, Path, description = "The sequence number of the entry.")),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:write")), ("x-audit" = json!("always: revise_entry")))
+    extensions(("x-permission" = json!("customer | conversations:handle | conversations:write")), ("x-audit" = json!("always: revise_entry")))
 )]
 pub async fn delete_entry(
     State(state): State<AppState>,

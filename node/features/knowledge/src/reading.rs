@@ -99,6 +99,8 @@ async fn get(
 struct FeaturedArticles {
     /// Up to four articles, in display order.
     articles: Vec<FeaturedArticle>,
+    /// The help center's home page, which has all articles, or `null` if the help center is offline.
+    url: Option<String>,
 }
 
 /// An article whose content is not loaded yet.
@@ -145,10 +147,11 @@ async fn list_featured_articles(
             title: translate(&published.article.title, language).to_owned(),
         })
         .collect();
+    let url = Site::current(&state, identity.tenant).await?.home_url(language);
     // The URL is the same for every tenant.
     let headers = [
         (header::CACHE_CONTROL, "private, max-age=300"),
         (header::VARY, "authorization, cookie"),
     ];
-    Ok((headers, Json(FeaturedArticles { articles })))
+    Ok((headers, Json(FeaturedArticles { articles, url })))
 }

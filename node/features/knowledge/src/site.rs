@@ -59,6 +59,11 @@ impl Site {
         }))
     }
 
+    /// Returns the URL of the home page, or `None` if the site is offline.
+    pub(crate) fn home_url(&self, language: &str) -> Option<String> {
+        (self.settings.published).then(|| format!("{}/{language}", self.url))
+    }
+
     /// Returns the URL that an article has if it is public, or `None` if the site is offline.
     pub(crate) fn article_url(&self, name: &str, language: &str) -> Option<String> {
         (self.settings.published).then(|| format!("{}/{language}{}", self.url, article_path(name)))

@@ -7,13 +7,13 @@ use crate::rejection::Rejection;
 use crate::report::{Credit, ResultKind};
 use crate::response::RESPONSES_SINCE;
 use crate::state::draft::Draft;
-use crate::state::rows::conversation::Rating;
+use crate::state::rows::conversation::{Conversation, Rating};
 use crate::state::validate;
 
 /// Records the customer's satisfaction (CSAT) rating for the conversation's last agent.
 ///
-/// A conversation can be rated once, at any time after its first assignment. A reopened conversation can be
-/// rated again after its next assignment.
+/// A conversation can be rated at any time after its first assignment. From log version 2, another rating replaces it.
+/// A rating of version 1 cannot be replaced, but a reopened conversation can be rated again after its next assignment.
 pub(crate) fn rate(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -32,7 +32,8 @@ pub(crate) fn rate(
     if agent.is_none() {
         return Err(validate::wrong_state(row, "answered by an agent"));
     }
-    if row.extras.as_ref().is_some_and(|extras| extras.rating.is_some()) {
+    let is_rated = row.extras.as_ref().is_some_and(|extras| extras.rating.is_some());
+    if is_rated && (d.version < RESPONSES_SINCE || replaceable(row, agent).is_none()) {
         return Err(Rejection::AlreadyExists {
             what: "a rating of this conversation".to_owned(),
         });
@@ -53,6 +54,15 @@ pub(crate) fn rate(
     })
 }
 
+/// Returns the earlier rating of `agent` that a new one replaces.
+fn replaceable(row: &Conversation, agent: Option<AgentId>) -> Option<(Credit, u8)> {
+    let results = row.responses().and_then(|state| state.results.as_deref());
+    // A rating of version 1 has the conversation's start time. Its interval is unknown, so it stays in the KPIs.
+    (results.into_iter().flat_map(|results| results.ratings()))
+        .find(|(given_ms, credit, _)| credit.agent == agent && *given_ms != row.started_at_ms)
+        .map(|(_, credit, stars)| (credit, stars))
+}
+
 /// Records a rating of `agent`, which replaces their earlier one in this conversation. Does nothing in version 1, where a
 /// survey's answer therefore does not restore the conversation.
 pub(crate) fn record(
@@ -66,11 +76,7 @@ pub(crate) fn record(
     }
     let at_ms = d.at_ms;
     let row = d.conversation_mut(id)?;
-    let results = row.responses().and_then(|state| state.results.as_deref());
-    // A rating of version 1 has the conversation's start time. Its interval is unknown, so it stays in the KPIs.
-    let replaced = (results.into_iter().flat_map(|results| results.ratings()))
-        .find(|(given_ms, credit, _)| credit.agent == agent && *given_ms != row.started_at_ms)
-        .map(|(_, credit, stars)| (credit, stars));
+    let replaced = replaceable(row, agent);
     let credit = Credit { agent, ..row.credit() };
     row.record_result(at_ms, credit, ResultKind::Rating(stars));
     let given = (credit, stars);

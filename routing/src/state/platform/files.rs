@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::holds;
 use super::outbox::push_bounded;
 use super::upload_limits::{self, free, is_visitor};
-use crate::command::{Author, Principal};
+use crate::command::{Author, CORRECTIONS_SINCE, Principal};
 use crate::conversation::chat::PendingDownload;
 use crate::conversation::files::{Blob, FileHead, FileRole, SmallFile, StoredFile, Upload};
 use crate::event::{EntryKind, Event, Receipt};
@@ -322,9 +322,12 @@ pub(super) fn cancel_all(d: &mut Draft<'_>, matches: impl Fn(&Upload) -> bool) {
     }
 }
 
-/// Deletes a finished file at the request of staff.
+/// Deletes a finished file at the request of staff or, from log version 2, of the customer who sent it. The state does
+/// not track finished files, so the proposer checks who sent it.
 pub(crate) fn delete(d: &mut Draft<'_>, file: StoredFile, by: &Principal) -> Result<Receipt, Rejection> {
-    validate::staff(d, by)?;
+    if d.version < CORRECTIONS_SINCE || !matches!(by, Principal::Customer(_)) {
+        validate::staff(d, by)?;
+    }
     holds::must_not_be_held(d, file.conversation)?;
     // The cleanup after an erasure releases these files, and must not release one a second time.
     if d.stored().keys.is_erased(file.conversation) {

@@ -23,6 +23,7 @@ const RECORD_MAX_BYTES: usize = 2 * BODY_MAX_BYTES + 1_024;
 
 pub(crate) fn redact(d: &mut Draft<'_>, request: &Redaction) -> Result<Receipt, Rejection> {
     let id = request.conversation;
+    validate::staff(d, &request.by)?;
     check_request(d, request)?;
     holds::must_not_be_held(d, id)?;
     let slot = check_slot(d, request, d.stored().keys.next_replacement(id))?;
@@ -35,6 +36,14 @@ pub(crate) fn redact(d: &mut Draft<'_>, request: &Redaction) -> Result<Receipt, 
 /// Replaces an entry with its author's correction. The receipt has the sequence number of the revision's record.
 pub(crate) fn revise(d: &mut Draft<'_>, revision: &Revision) -> Result<Receipt, Rejection> {
     let (request, id) = (&revision.replacement, revision.replacement.conversation);
+    // The state holds no transcripts, so the proposer checks which customer wrote the message.
+    let is_customers_own = matches!(
+        (&request.by, &request.kind),
+        (Principal::Customer(_), RedactedKind::Message(Author::Customer))
+    );
+    if !is_customers_own {
+        validate::staff(d, &request.by)?;
+    }
     check_request(d, request)?;
     let slot = check_slot(d, request, d.stored().keys.next_revision(id, request.seq))?;
     let kind = replacement(d, request)?;
@@ -58,7 +67,6 @@ fn feature_entry(entry: &FeatureEntry) -> Result<EntryKind, Rejection> {
 
 fn check_request(d: &Draft<'_>, request: &Redaction) -> Result<(), Rejection> {
     let id = request.conversation;
-    validate::staff(d, &request.by)?;
     validate::body(&request.body)?;
     erasure::has_keys(d)?;
     if d.stored().keys.is_erased(id) {

@@ -200,6 +200,11 @@ pub(super) fn charge_command(command: &Command) -> Result<(), Problem> {
                 )?;
             }
             Command::PostMessage { body, .. } => client.charge(Budget::MessageKib, kib(body.text.len()))?,
+            // The record holds the previous version.
+            Command::Revise(revision) => {
+                let bytes = revision.replacement.body.text.len() + revision.record.json.len();
+                client.charge(Budget::MessageKib, kib(bytes))?;
+            }
             Command::SetAttributes { attributes, .. } => {
                 client.charge_attributes(attributes.iter().map(|(name, value)| (name, value.as_ref())))?;
             }

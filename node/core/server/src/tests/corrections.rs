@@ -124,7 +124,7 @@ async fn an_edit_and_a_deletion_reach_every_reader_and_leave_a_history() {
     let seq = write(&rig, &path, "messages", &aiko, MARKER).await;
     let preview = async || rig.get("/v1/conversations", &aiko).await.ok()["conversations"][0]["preview"]["text"].take();
     assert_eq!(numbers(&rig, &aiko, "text=zebra").await, [1]);
-    for (token, seq) in [(&aiko, question), (&supervisor(), seq), (&ann, question)] {
+    for (token, seq) in [(&aiko, question), (&supervisor(), seq), (&ann, seq)] {
         assert_eq!(edit(&rig, &path, seq, token, "x").await.problem(), (403, "forbidden"));
         assert_eq!(delete(&rig, &path, seq, token).await.problem(), (403, "forbidden"));
     }
@@ -179,6 +179,23 @@ async fn an_edit_and_a_deletion_reach_every_reader_and_leave_a_history() {
         rig.get(&format!("{path}/entries/{seq}/versions"), &aiko).await.status,
         403
     );
+}
+
+#[tokio::test]
+async fn a_customer_corrects_only_their_own_message() {
+    let (rig, aiko, ann) = (staffed_rig().await, agent("aiko"), customer("ann"));
+    let (path, _) = assigned(&rig).await;
+    let note = write(&rig, &path, "notes", &aiko, "Refund?").await;
+    let seq = write(&rig, &path, "messages", &ann, MARKER).await;
+    assert_eq!(delete(&rig, &path, note, &ann).await.problem(), (404, "unknown_entry"));
+    let stranger = delete(&rig, &path, seq, &customer("bob")).await;
+    assert_eq!(stranger.problem(), (404, "unknown_conversation"));
+
+    edit(&rig, &path, seq, &ann, "okapi-42").await.ok();
+    let shown = rig.get(&format!("{path}/entries"), &aiko).await.text;
+    assert!(shown.contains("okapi-42") && !shown.contains(MARKER), "{shown}");
+    delete(&rig, &path, seq, &ann).await.ok();
+    assert_eq!(versions(&rig, &path, seq).await, [MARKER, "okapi-42", "[deleted]"]);
 }
 
 #[tokio::test]

@@ -342,6 +342,7 @@ async fn a_merged_chat_leads_only_to_the_customers_own_chat_and_is_not_abandoned
         ..Default::default()
     };
     rig.run(OWN_TENANT, routing::command::Command::PutRouting { settings });
+    assert_eq!(rig.get("/v1/me/chat-options", &ann).await.ok()["open_chats_max"], 2);
     let (id, _) = rig.assigned_conversation().await;
     let path = |action: &str| format!("/v1/conversations/{id}/{action}");
     let reply = json!({"body": {"text": "Hello"}});

@@ -58,8 +58,12 @@ struct ChatHistory {
 struct ChatSummary {
     /// The conversation's ID.
     conversation: ConversationId,
+    /// The conversation's number within its workspace, which a customer can quote as a reference.
+    number: u64,
     /// Whether the chat has ended.
     closed: bool,
+    /// Whether the chat is paused until the customer writes.
+    paused: bool,
     /// When the chat started, in Unix milliseconds.
     started_at_ms: u64,
     /// The latest message or file. Absent if there is none among the last 32 entries.
@@ -144,9 +148,12 @@ async fn summarize(state: &AppState, identity: &Identity, view: &ConversationVie
         Some(Value::Text(text)) => Some(text.clone()),
         _ => None,
     };
+    let phase = state.render_conversation(identity, view).phase;
     let mut summary = ChatSummary {
         conversation: view.conversation,
-        closed: state.render_conversation(identity, view).phase == Phase::Closed,
+        number: view.number,
+        closed: phase == Phase::Closed,
+        paused: phase == Phase::Paused,
         started_at_ms: view.started_at_ms,
         preview: None,
         agent: None,
@@ -157,7 +164,7 @@ async fn summarize(state: &AppState, identity: &Identity, view: &ConversationVie
     };
     for entry in &tail {
         let (author, text) = match &entry.content {
-            EntryContent::Message { author, body } if *author != Party::Customer && body.text == DELETED => continue,
+            EntryContent::Message { body, .. } if body.text == DELETED => continue,
             EntryContent::Message { author, body } => (author, text_and_choices(body).0),
             EntryContent::File { author, name, .. } => (author, name.clone()),
             _ => continue,

@@ -5,7 +5,7 @@ use engine::executor::list_resources;
 use engine::http::caller::Caller;
 use engine::service::callbacks::callback_lines;
 use engine::service::workspace;
-use engine::{AppState, Reply, routes};
+use engine::{AppState, Reply, query, routes};
 use policy::resources::{Resource, Widget};
 use routing::ids::TenantId;
 use runtime::problem::Problem;
@@ -29,10 +29,12 @@ pub struct ChatOptions {
     pub transcript_email: bool,
     /// Whether unread replies are emailed to a customer whose conversation has an `email` attribute.
     pub email_replies: bool,
+    /// How many open chats a customer can have. At this limit, starting a chat continues their newest one.
+    pub open_chats_max: u16,
 }
 
 impl ChatOptions {
-    /// Derives the options from the tenant's resources.
+    /// Derives the options from the tenant's resources and settings.
     ///
     /// # Errors
     /// Fails if the cluster is unavailable.
@@ -45,10 +47,12 @@ impl ChatOptions {
             .any(|(_, account)| account.email.is_some() && !account.paused);
         let is_new = has_mailbox && workspace::is_new(state, tenant).await?;
         let is_enabled = widgets.is_empty() || widgets.iter().any(|widget| widget.email_transcripts);
+        let policy = state.query(tenant, query::Settings).await?.policy;
         Ok(Self {
             callbacks,
             transcript_email: has_mailbox && is_enabled,
             email_replies: continuity_account(&accounts, is_new).is_some(),
+            open_chats_max: policy.routing.open_per_channel.max(1),
         })
     }
 }

@@ -82,7 +82,8 @@ pub(super) async fn create(
         commands.push(Command::PutRouting { settings });
     }
     if state.resource::<Widget>(tenant, WIDGET_NAME).await?.is_none() {
-        let widget = json!({"origins": [&*state.public_url], "title": {"en": workspace_name(state, tenant)}});
+        let title = json!({"en": workspace_name(state, tenant)});
+        let widget = json!({"origins": [&*state.public_url], "title": title, "articles": true});
         // Resources are stored with their defaults filled in.
         let body = serde_json::from_value::<Widget>(widget).and_then(|widget| serde_json::to_string(&widget));
         commands.push(Command::ChangeResources {

@@ -56,6 +56,7 @@ async fn no_page_shows_drafts_or_internal_articles() {
     let featured = node.get("/v1/articles/featured?language=en", &reader).await.ok();
     let returns = json!({ "name": "returns", "language": "en", "title": "Refund <policy>" });
     assert_eq!(featured["articles"], json!([returns]));
+    assert!(featured["url"].as_str().unwrap().ends_with("/en"), "{featured}");
     for path in [
         "en",
         "en/articles",

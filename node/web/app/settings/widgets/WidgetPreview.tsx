@@ -21,6 +21,7 @@ function responseFor(widget: Widget, staffed: boolean): Schemas["WidgetResponse"
     availability: { open: true, can_wait: true, staffed },
     callbacks: false,
     email_replies: false,
+    open_chats_max: 1,
     transcript_email: false,
     has_segments: false,
     in_audience: true,

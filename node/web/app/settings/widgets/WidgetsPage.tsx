@@ -182,7 +182,7 @@ export function WidgetsPage() {
     <ResourcePage
       kind="widget"
       newLabel={t("widgets.new")}
-      initial={{ origins: [location.origin] }}
+      initial={{ origins: [location.origin], articles: true }}
       stayOnCreate
       columns={[
         {

@@ -438,6 +438,13 @@ pub enum Event {
         /// The customer IDs to whose history it no longer belongs.
         former: Vec<CustomerId>,
     },
+    /// An author edited or deleted a transcript entry.
+    Edited {
+        /// The entry that replaces the old one.
+        entry: Box<Entry>,
+        /// The slot of the entry's last redaction, if any.
+        slot: Option<Slot>,
+    },
 }
 
 /// An entry in a conversation's transcript, such as a message, a note or a status change.
@@ -458,7 +465,7 @@ pub struct Entry {
 
 // This is here because `command` must not depend on `event`.
 impl Redaction {
-    /// Creates the request that replaces `entry`, which was read from the slot `expected`. It changes no attributes.
+    /// Creates the request that replaces `entry`, which was read at the version `expected`. It changes no attributes.
     pub fn new(entry: &Entry, expected: Option<Slot>, kind: RedactedKind, body: Body, by: Principal) -> Self {
         Self {
             conversation: entry.conversation,

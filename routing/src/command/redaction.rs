@@ -19,8 +19,8 @@ pub struct Redaction {
     pub conversation: ConversationId,
     /// The entry's sequence number.
     pub seq: Seq,
-    /// The slot of the replacement that the proposer read, or `None` if it read the original. The command is rejected
-    /// if this is outdated, because it would restore text that another redaction removed.
+    /// The version that the proposer read, from `Tenant::entry_version`. The command is rejected if this is outdated,
+    /// because it would restore text that another redaction or an edit removed.
     pub expected: Option<Slot>,
     /// The entry's unchanged link to the previous entry that the customer can see.
     pub prev_for_customer: Seq,
@@ -76,8 +76,8 @@ pub enum RedactedKind {
 
 /// A request to replace a message or note with its author's correction.
 ///
-/// The entry is replaced as in a redaction, so that everything that reads it gets the new text. Nothing is lost, so a
-/// legal hold does not prevent it.
+/// Everything that reads the entry gets the new text, as after a redaction. Nothing is lost, so a legal hold does not
+/// prevent it, and no key is destroyed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Revision {
     /// The new version. Its `attributes` are not used.

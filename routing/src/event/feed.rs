@@ -156,7 +156,7 @@ impl FeedItem {
                 customer: customer.clone(),
                 channel: channel.clone(),
             },
-            Event::Redacted { entry, .. } => Self::Redacted {
+            Event::Redacted { entry, .. } | Event::Edited { entry, .. } => Self::Redacted {
                 conversation: entry.conversation,
                 seq: entry.seq,
             },

@@ -100,6 +100,12 @@ impl KeyPath {
         Self::slot(id, slot)
     }
 
+    /// Returns the position of the key that encrypts an author's edit. It is the key of the content that was edited, so
+    /// one redaction destroys both. `replacement` is the entry's [`Keys::replacement`].
+    pub fn edit(id: ConversationId, seq: Seq, replacement: Option<Slot>) -> Self {
+        replacement.map_or_else(|| Self::message(id, seq), |slot| Self::replacement(id, slot))
+    }
+
     /// Returns the position of the key that encrypts a conversation's block in the archive.
     pub fn block(id: ConversationId, slot: Slot) -> Self {
         Self::slot(id, slot % BLOCK_SLOTS.end)
@@ -306,25 +312,6 @@ impl Keys {
         let used = self.redacted.range((id, 0)..=(id, Seq::MAX)).map(|(_, slot)| *slot);
         let next = used.max().map_or(REPLACEMENT_SLOTS.start, |last| last + 1);
         REPLACEMENT_SLOTS.contains(&next).then_some(next)
-    }
-
-    /// Like [`Self::next_replacement`], for an author's edit of the entry `seq`. It skips a slot, by which
-    /// [`Self::is_only_edited`] recognizes it. It skips none after a redaction, which a restore must still repeat.
-    pub(crate) fn next_revision(&self, id: ConversationId, seq: Seq) -> Option<Slot> {
-        let skips = self.replacement(id, seq).is_none() || self.is_only_edited(id, seq);
-        let next = self.next_replacement(id)? + Slot::from(skips);
-        REPLACEMENT_SLOTS.contains(&next).then_some(next)
-    }
-
-    /// Returns whether edits have replaced an entry, but no redaction. The slot before a redaction's is in use or erased.
-    fn is_only_edited(&self, id: ConversationId, seq: Seq) -> bool {
-        let before = self.replacement(id, seq).map(|slot| slot.saturating_sub(1));
-        before.is_some_and(|before| {
-            let mut entries = self.redacted.range((id, 0)..=(id, Seq::MAX));
-            REPLACEMENT_SLOTS.contains(&before)
-                && self.above(KeyPath::replacement(id, before)).is_some()
-                && entries.all(|(_, slot)| *slot != before)
-        })
     }
 
     /// Returns the slot of the key for a block that reflects all of a conversation's redactions so far.

@@ -151,11 +151,8 @@ async fn redact(
         return Err(Problem::unprocessable("invalid_value", detail));
     }
     let mut versions = Vec::new();
-    // Only an entry that was replaced can have earlier versions.
-    if slot.is_some() {
-        for record in revisions_of(state, tenant, &entry).await? {
-            versions.push(current_version(state, tenant, conversation, record.seq).await?);
-        }
+    for record in revisions_of(state, tenant, &entry).await? {
+        versions.push(current_version(state, tenant, conversation, record.seq).await?);
     }
     if let Some(parts) = substrings {
         check_substrings(

@@ -115,7 +115,7 @@ pub(crate) async fn revisions_of(state: &AppState, tenant: TenantId, entry: &Ent
     entries_where(state, tenant, (entry.conversation, seq), is_revision).await
 }
 
-/// Returns an entry, and the slot that identifies its current version.
+/// Returns an entry, and the number that identifies its current version.
 pub(crate) async fn current_version(
     state: &AppState,
     tenant: TenantId,

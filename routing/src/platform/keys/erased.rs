@@ -37,8 +37,7 @@ pub enum ErasedKeys {
 
 /// The conversations and contacts that were erased on request between two states of a tenant's key tree.
 ///
-/// It omits what retention rules have erased, because a restore may be meant to undo a wrong rule. It also omits
-/// authors' edits, which remove nothing and do not show that a legal hold was released.
+/// It omits what retention rules have erased, because a restore may be meant to undo a wrong rule.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Erasures {
     /// The subtree of each erased conversation.
@@ -88,7 +87,7 @@ impl Erasures {
             }
         }
         for (entry, slot) in &later.redacted {
-            if earlier.redacted.get(entry) < Some(slot) && !later.is_only_edited(entry.0, entry.1) {
+            if earlier.redacted.get(entry) < Some(slot) {
                 let known = self.redacted.entry(*entry).or_default();
                 *known = (*known).max(*slot);
             }
@@ -241,28 +240,6 @@ mod tests {
         assert!(keys.is_customer_erased(earlier.customer(&hana)));
         assert_eq!(keys.customer(&hana), later.customer(&hana));
         assert!(!keys.is_customer_erased(keys.customer(&hana)));
-    }
-
-    #[test]
-    fn only_entries_with_a_redaction_among_their_replacements_are_repeated() {
-        let (earlier, chat) = (Keys::of([1; 16]), ConversationId(1_000 << 80));
-        // Each of four steps edits or redacts one of two entries.
-        for steps in 0..256_u32 {
-            let (mut later, mut redacted) = (earlier.clone(), BTreeSet::new());
-            for step in [0, 2, 4, 6].map(|shift| steps >> shift) {
-                let seq = 1 + Seq::from(step & 1);
-                let slot = if step & 2 == 0 {
-                    later.next_revision(chat, seq)
-                } else {
-                    redacted.insert((chat, seq));
-                    later.next_replacement(chat)
-                };
-                later.redact(chat, seq, slot.unwrap());
-            }
-            let mut erasures = Erasures::default();
-            erasures.add(&earlier, &later);
-            assert!(erasures.redacted.keys().eq(&redacted), "{steps:08b}");
-        }
     }
 
     #[test]

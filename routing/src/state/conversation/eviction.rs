@@ -227,6 +227,8 @@ pub(crate) fn restore(
     };
     row.attributes = tenant.index.attributes(attributes.clone());
     row.extras_mut().features = features.clone();
+    // The proposer of the next command could not see these while the conversation was evicted.
+    row.drop_edits(|_| true);
     row.compact();
     drop_deleted_skills(d, &mut row);
     row.channel = tenant.index.channels.share(row.channel);

@@ -10,7 +10,6 @@ use crate::event::{Entry, EntryKind, Event, PLACEHOLDER, Receipt};
 use crate::ids::ConversationId;
 use crate::limits::BODY_MAX_BYTES;
 use crate::platform::feature_history::FeatureEntry;
-use crate::platform::keys::Slot;
 use crate::rejection::Rejection;
 use crate::state::conversation::message;
 use crate::state::draft::Draft;
@@ -26,14 +25,21 @@ pub(crate) fn redact(d: &mut Draft<'_>, request: &Redaction) -> Result<Receipt, 
     validate::staff(d, &request.by)?;
     check_request(d, request)?;
     holds::must_not_be_held(d, id)?;
-    let slot = check_slot(d, request, d.stored().keys.next_replacement(id))?;
+    check_version(d, request)?;
+    let exhausted = || validate::invalid("conversation", "has reached its limit of redactions; erase it instead");
+    let slot = d.stored().keys.next_replacement(id).ok_or_else(exhausted)?;
     let kind = replacement(d, request)?;
     remove_copies(d, id, request)?;
-    replace(d, request, kind, slot)?;
+    let entry = announce(d, request, kind)?;
+    erasure::change(d, KeyChange::Entry(id, request.seq, slot));
+    d.emit(Event::Redacted { entry, slot });
     Ok(d.receipt_for(id))
 }
 
 /// Replaces an entry with its author's correction. The receipt has the sequence number of the revision's record.
+///
+/// It leaves the keys alone. Every replica keeps their changes in memory until the conversation expires, and a restore
+/// repeats those changes.
 pub(crate) fn revise(d: &mut Draft<'_>, revision: &Revision) -> Result<Receipt, Rejection> {
     let (request, id) = (&revision.replacement, revision.replacement.conversation);
     // The state holds no transcripts, so the proposer checks which customer wrote the message.
@@ -45,16 +51,20 @@ pub(crate) fn revise(d: &mut Draft<'_>, revision: &Revision) -> Result<Receipt, 
         validate::staff(d, &request.by)?;
     }
     check_request(d, request)?;
-    let slot = check_slot(d, request, d.stored().keys.next_revision(id, request.seq))?;
+    check_version(d, request)?;
     let kind = replacement(d, request)?;
     // The record comes first, so that a client knows that the notice after it is not about a redaction.
-    let seq = Some(d.entry(id, feature_entry(&revision.record)?)?);
+    let record = d.entry(id, feature_entry(&revision.record)?)?;
     if let (EntryKind::Note { .. }, Principal::Agent(by)) = (&kind, &request.by) {
         mentions::add_all(d, (id, request.seq), *by, &revision.mentions)?;
     }
-    replace(d, request, kind, slot)?;
+    let entry = announce(d, request, kind)?;
+    let edits = d.conversation_mut(id)?.extension_mut().edits.get_or_insert_default();
+    edits.push((request.seq, record));
+    let slot = d.stored().keys.replacement(id, request.seq);
+    d.emit(Event::Edited { entry, slot });
     Ok(Receipt {
-        seq,
+        seq: Some(record),
         ..d.receipt_for(id)
     })
 }
@@ -75,21 +85,20 @@ fn check_request(d: &Draft<'_>, request: &Redaction) -> Result<(), Rejection> {
     d.conversation(id).map(drop)
 }
 
-/// Checks that the request is based on the entry's current version, and that there is a `next` slot.
-fn check_slot(d: &Draft<'_>, request: &Redaction, next: Option<Slot>) -> Result<Slot, Rejection> {
-    let (id, seq, keys) = (request.conversation, request.seq, &d.stored().keys);
+/// Checks that the request is based on the entry's current version.
+fn check_version(d: &Draft<'_>, request: &Redaction) -> Result<(), Rejection> {
+    let (id, seq) = (request.conversation, request.seq);
     if seq == 0 || seq > d.conversation(id)?.last_seq {
         return Err(validate::invalid("seq", "the conversation has no such entry"));
     }
-    let current = keys.replacement(id, seq);
+    let current = d.base().entry_version(id, seq);
     if current != request.expected {
         return Err(Rejection::StaleVersion {
             expected: request.expected.map_or(0, u64::from),
             current: current.map_or(0, u64::from),
         });
     }
-    let exhausted = || validate::invalid("conversation", "has reached its limit of redactions; erase it instead");
-    next.ok_or_else(exhausted)
+    Ok(())
 }
 
 /// Returns the entry that takes the old one's place, and removes what the state keeps for the old one.
@@ -125,8 +134,8 @@ fn replacement(d: &mut Draft<'_>, request: &Redaction) -> Result<EntryKind, Reje
     })
 }
 
-/// Stores `kind` under the key in `slot`, destroys the key of the old content, and tells connected clients.
-fn replace(d: &mut Draft<'_>, request: &Redaction, kind: EntryKind, slot: Slot) -> Result<(), Rejection> {
+/// Tells connected clients that `kind` replaces an entry, and returns the new entry.
+fn announce(d: &mut Draft<'_>, request: &Redaction, kind: EntryKind) -> Result<Box<Entry>, Rejection> {
     let (id, seq) = (request.conversation, request.seq);
     let notice = EntryKind::Redacted {
         of: seq,
@@ -134,18 +143,14 @@ fn replace(d: &mut Draft<'_>, request: &Redaction, kind: EntryKind, slot: Slot) 
         replacement: kind.replacement_body().unwrap_or_else(|| request.body.clone()),
     };
     d.entry(id, notice)?;
-    erasure::change(d, KeyChange::Entry(id, seq, slot));
-    d.emit(Event::Redacted {
-        entry: Box::new(Entry {
-            conversation: id,
-            seq,
-            prev_for_customer: request.prev_for_customer,
-            at_ms: request.at_ms,
-            kind,
-        }),
-        slot,
-    });
-    Ok(())
+    d.conversation_mut(id)?.drop_edits(|of| of == seq);
+    Ok(Box::new(Entry {
+        conversation: id,
+        seq,
+        prev_for_customer: request.prev_for_customer,
+        at_ms: request.at_ms,
+        kind,
+    }))
 }
 
 /// Removes the IDs, names and addresses of the other senders that a conversation remembers, because the redaction may

@@ -19,7 +19,7 @@ use crate::event::{AgentItem, ClosedConversation, ConversationView};
 use crate::ids::{AgentId, CalendarId, ConversationId, CustomerId, FileId, Millis, QueueId, Seq, SkillName, ViewId};
 use crate::platform::archive::Catalog;
 use crate::platform::holds::{Hold, HoldTarget};
-use crate::platform::keys::Keys;
+use crate::platform::keys::{Keys, Slot};
 use crate::platform::quotas::StateQuotas;
 use crate::settings::resources::{BOT_KIND, Checkpoint, CheckpointSlot, ResourceId};
 use crate::settings::saved_views::SavedView;
@@ -291,6 +291,18 @@ impl Tenant {
     /// or evicted.
     pub fn last_seq(&self, id: ConversationId) -> Option<Seq> {
         self.stored.conversations.get(&id).map(|row| row.last_seq)
+    }
+
+    /// Returns whether an author has edited an entry of a conversation, or `None` if it is not in memory.
+    pub fn has_edits(&self, id: ConversationId) -> Option<bool> {
+        let row = self.stored.conversations.get(&id)?;
+        Some(row.extension().edits.is_some())
+    }
+
+    /// Returns the [expected version](crate::command::Redaction::expected) for a redaction or an edit of an entry.
+    pub fn entry_version(&self, id: ConversationId, seq: Seq) -> Option<Slot> {
+        let edit = self.stored.conversations.get(&id).and_then(|row| row.edit_version(seq));
+        edit.or_else(|| self.stored.keys.replacement(id, seq))
     }
 
     /// Returns the in-memory conversations in ascending order of ID, starting after `after` if it is given.

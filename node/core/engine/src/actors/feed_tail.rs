@@ -42,7 +42,7 @@ impl FeedTail {
             for (number, (item, event)) in (before + 1..).zip(items) {
                 let (entry, update) = match event {
                     Event::Entry(entry) => (Some(entry.clone()), None),
-                    Event::Redacted { entry, .. } => (Some((**entry).clone()), None),
+                    Event::Redacted { entry, .. } | Event::Edited { entry, .. } => (Some((**entry).clone()), None),
                     Event::Customer(update) => (None, Some((**update).clone())),
                     _ => (None, None),
                 };

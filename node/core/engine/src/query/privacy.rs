@@ -169,7 +169,7 @@ fn conversations_between(
     }
 }
 
-/// Returns a transcript entry and, if it was redacted before, the slot that identifies its current content.
+/// Returns a transcript entry and the version that a command must expect in order to replace it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct EntryVersion {
     /// The conversation that contains the entry.
@@ -180,8 +180,17 @@ pub struct EntryVersion {
 
 impl EntryVersion {
     pub(super) fn execute(self, replica: &Replica<'_>) -> Result<Option<(Entry, Option<Slot>)>, EngineError> {
-        let slot = replica.decryptor.keys().replacement(self.conversation, self.seq);
-        Ok(replica.entry(self.conversation, self.seq)?.map(|entry| (entry, slot)))
+        let Self { conversation, seq } = self;
+        let (slot, version) = replica.with_tenant(|tenant| {
+            (
+                tenant.keys().replacement(conversation, seq),
+                tenant.entry_version(conversation, seq),
+            )
+        })?;
+        // The entry is read with the keys from the start of the query, and its version must not be newer.
+        let read = replica.keys().replacement(conversation, seq);
+        let version = if read == slot { version } else { read };
+        Ok(replica.entry(conversation, seq)?.map(|entry| (entry, version)))
     }
 }
 

@@ -20,7 +20,7 @@ use super::replica::{Block, Replica, internal};
 use super::segments::keys_from;
 use crate::store::block::ArchivedConversation;
 use crate::store::tables::{
-    CLOSED, ENTRIES, FEEDBACK, REPLACEMENTS, conversation_key, entry_key, feedback_key, replacement_key,
+    CLOSED, ENTRIES, FEEDBACK, REPLACEMENTS, conversation_key, edit_key, entry_key, feedback_key, replacement_key,
 };
 
 /// The error while the state is ahead of the rows, which it is for a moment while a command is applied.
@@ -143,13 +143,15 @@ impl Replica<'_> {
 
     /// Returns one transcript entry, or `None` if it does not exist or is erased.
     pub(super) fn entry(&self, id: ConversationId, seq: Seq) -> Result<Option<Entry>, EngineError> {
-        let original = match self.get(ENTRIES, &entry_key(self.tenant, id, seq))? {
+        let row = self.get(ENTRIES, &entry_key(self.tenant, id, seq))?;
+        let has_edits = self.has_edits(id)?;
+        let original = match row {
             Some(row) => self.decryptor.decrypt_for(id, &row).map_err(internal)?,
             // The feed reports redactions of archived entries, and must not wait for the archive to do so.
-            None if self.keys().replacement(id, seq).is_some() => None,
+            None if self.replacement(id, seq, has_edits)?.is_some() => None,
             None => self.block(id, 0)?.and_then(|block| entry_in(&block, seq)),
         };
-        self.redacted(id, seq, original)
+        self.current(id, seq, original, has_edits)
     }
 
     /// Returns up to `limit` entries of a transcript that follow the sequence number `after`.
@@ -191,17 +193,32 @@ impl Replica<'_> {
             let later = block.content.entries.iter().skip_while(|entry| entry.seq <= after);
             originals.extend(later.take(limit).map(|entry| (entry.seq, Some(entry.clone()))));
         }
-        let page = originals.into_iter().take(limit);
-        page.filter_map(|(seq, original)| self.redacted(id, seq, original).transpose())
+        let (page, has_edits) = (originals.into_iter().take(limit), self.has_edits(id)?);
+        page.filter_map(|(seq, original)| self.current(id, seq, original, has_edits).transpose())
             .collect()
     }
 
-    /// Applies redactions to the entry at `seq`. `original` is `None` if its key was destroyed.
-    fn redacted(&self, id: ConversationId, seq: Seq, original: Option<Entry>) -> Result<Option<Entry>, EngineError> {
-        let mut entry = self.replacement(id, seq)?.or(original);
+    /// Returns whether a conversation has edited entries. Call it after reading the entries, which may announce an edit.
+    fn has_edits(&self, id: ConversationId) -> Result<bool, EngineError> {
+        if let Some(known) = self.with_tenant(|tenant| tenant.has_edits(id))? {
+            return Ok(known);
+        }
+        let (from, until) = (edit_key(self.tenant, id, 1, None), entry_key(self.tenant, id, u64::MAX));
+        Ok(!self.scan(REPLACEMENTS, &from, &until, 1)?.is_empty())
+    }
+
+    /// Applies redactions and edits to the entry at `seq`. `original` is `None` if its key was destroyed.
+    fn current(
+        &self,
+        id: ConversationId,
+        seq: Seq,
+        original: Option<Entry>,
+        has_edits: bool,
+    ) -> Result<Option<Entry>, EngineError> {
+        let mut entry = self.replacement(id, seq, has_edits)?.or(original);
         if let Some(EntryKind::Redacted { of, replacement, .. }) = entry.as_mut().map(|entry| &mut entry.kind)
             && let Some(body) = self
-                .replacement(id, *of)?
+                .replacement(id, *of, has_edits)?
                 .and_then(|entry| entry.kind.replacement_body())
         {
             *replacement = body;
@@ -209,9 +226,15 @@ impl Replica<'_> {
         Ok(entry)
     }
 
-    /// Returns the replacement of an entry, or `None` if the entry is not redacted.
-    fn replacement(&self, id: ConversationId, seq: Seq) -> Result<Option<Entry>, EngineError> {
-        let Some(slot) = self.keys().replacement(id, seq) else {
+    /// Returns the replacement of an entry, or `None` if the entry is neither redacted nor edited.
+    fn replacement(&self, id: ConversationId, seq: Seq, has_edits: bool) -> Result<Option<Entry>, EngineError> {
+        let slot = self.keys().replacement(id, seq);
+        if has_edits && let Some(row) = self.get(REPLACEMENTS, &edit_key(self.tenant, id, seq, slot))? {
+            let edit: Option<Entry> = self.decryptor.open(&row).map_err(internal)?;
+            // The key has no room for the high bits of `seq`, which a request can set.
+            return Ok(edit.filter(|edit| edit.seq == seq));
+        }
+        let Some(slot) = slot else {
             return Ok(None);
         };
         if let Some(row) = self.get(REPLACEMENTS, &replacement_key(self.tenant, id, slot))? {

@@ -97,10 +97,15 @@ impl PendingRedaction {
         self.replacement.is_none()
     }
 
-    /// Returns whether the entry with this sequence number, whose replacement has `slot`, still needs the redaction. It
-    /// does not if that is done, or if the redacted entry was lost and a new one has its number.
-    pub fn applies_to(&self, entry: &Entry, slot: Option<Slot>) -> bool {
-        entry.at_ms < self.before_ms && slot == self.expected
+    /// Returns whether the entry with this sequence number still needs the redaction. It does not if that is done, or if
+    /// the redacted entry was lost and a new one has its number.
+    ///
+    /// # Errors
+    /// Fails if the tenant has left the shard.
+    pub fn applies_to(&self, subscription: &Subscription, entry: &Entry) -> Result<bool, EngineError> {
+        let state = subscription.leader.state.read();
+        let tenant = state.tenant(subscription.tenant).ok_or(EngineError::UnknownTenant)?;
+        Ok(entry.at_ms < self.before_ms && tenant.keys().replacement(self.conversation, self.seq) == self.expected)
     }
 
     /// Returns what the old cluster had left of the entry, or `None` if that is unknown.

@@ -23,7 +23,7 @@ use routing::event::{
 use routing::ids::{ConversationId, Millis, TenantId};
 use routing::platform::appearances::{APPEARANCES_SINCE, Appearance};
 use routing::platform::contacts::{ContactUpdate, Feedback, FeedbackKind};
-use routing::platform::keys::{CustomerNumber, KeyPath};
+use routing::platform::keys::{CustomerNumber, KeyPath, Slot};
 use routing::platform::records::RecordEvent;
 use routing::platform::repeats::{Mark, MarkId};
 use routing::rejection::Rejection;
@@ -45,8 +45,8 @@ use super::report_rows::ReportBatches;
 use super::tables::{
     ADDRESSES, APPEARANCES, AUDIT, CLOSED, CONTACT_VISIBILITY, CUSTOMERS, ContactVisibility, DERIVED, ENTRIES,
     EncryptedContent, Encryptor, FEED, FEEDBACK, FILE_PARTS, FILES, FeedData, FeedRow, MARKS, PRESENCES, RECORD_PARTS,
-    REPLACEMENTS, REPORTS, RESOURCES, STORED_FILES, address_key, child_key, conversation_key, detail_key, entry_key,
-    fact_key, feed_key, feedback_key, file_key, mark_key, part_key, plain, presence_key, record_part_key,
+    REPLACEMENTS, REPORTS, RESOURCES, STORED_FILES, address_key, child_key, conversation_key, detail_key, edit_key,
+    entry_key, fact_key, feed_key, feedback_key, file_key, mark_key, part_key, plain, presence_key, record_part_key,
     replacement_key, resource_key, visit_key,
 };
 use super::tenant_rows;
@@ -464,6 +464,7 @@ impl RowWriter<'_> {
                     let sealed = self.encrypt(tenant, KeyPath::replacement(entry.conversation, *slot), entry);
                     self.put(REPLACEMENTS, replacement_key(tenant, entry.conversation, *slot), sealed);
                 }
+                Event::Edited { entry, slot } => self.edit(tenant, entry, *slot),
                 Event::Imported {
                     entries,
                     closed,
@@ -604,6 +605,12 @@ impl RowWriter<'_> {
                 self.appearance(tenant, address, entry.conversation);
             }
         }
+    }
+
+    fn edit(&mut self, tenant: TenantId, entry: &Entry, slot: Option<Slot>) {
+        let (id, seq) = (entry.conversation, entry.seq);
+        let sealed = self.encrypt(tenant, KeyPath::edit(id, seq, slot), entry);
+        self.put(REPLACEMENTS, edit_key(tenant, id, seq, slot), sealed);
     }
 
     fn appearance(&mut self, tenant: TenantId, address: (Appearance, &str), conversation: ConversationId) {

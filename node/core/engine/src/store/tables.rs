@@ -71,7 +71,8 @@ pub const FILES: u8 = 8;
 pub const FILE_PARTS: u8 = 9;
 /// The table of feedback. It maps `(tenant, conversation, number)` to a rating, survey response or order.
 pub const FEEDBACK: u8 = 10;
-/// The replacements of redacted transcript entries. It maps `(tenant, conversation, slot)` to an entry.
+/// The replacements of redacted transcript entries. It maps `(tenant, conversation, slot)` to an entry. The edits of
+/// entries follow, under their [`edit_key`].
 pub const REPLACEMENTS: u8 = 20;
 /// The unencrypted list of finished files, used to delete them after an erasure. It maps `(tenant, conversation, file)`
 /// to a [`routing::conversation::files::StoredFile`].
@@ -294,6 +295,13 @@ pub fn entry_key(tenant: TenantId, conversation: ConversationId, seq: Seq) -> Ve
 /// Returns the key of a redacted entry's replacement in [`REPLACEMENTS`].
 pub fn replacement_key(tenant: TenantId, conversation: ConversationId, slot: Slot) -> Vec<u8> {
     entry_key(tenant, conversation, slot.into())
+}
+
+/// Returns the key of an entry's last edit in [`REPLACEMENTS`]. It includes the `slot` of the entry's last redaction, so
+/// the next redaction supersedes the edit.
+pub fn edit_key(tenant: TenantId, conversation: ConversationId, seq: Seq, slot: Option<Slot>) -> Vec<u8> {
+    let number = (seq << Slot::BITS) | slot.map_or(0, u64::from);
+    entry_key(tenant, conversation, number)
 }
 
 /// Returns the key of a conversation's file in [`STORED_FILES`], or of a conversation derived from it in [`DERIVED`].

@@ -274,6 +274,54 @@ async fn a_restore_repeats_the_redaction_of_an_edited_note_but_not_the_edit() {
 }
 
 #[tokio::test]
+async fn edits_leave_the_keys_alone_also_after_a_redaction_and_in_the_archive() {
+    let (rig, aiko, sue) = (staffed_rig().await, agent("aiko"), supervisor());
+    let (path, _) = assigned(&rig).await;
+    let plain = write(&rig, &path, "notes", &aiko, "first").await;
+    let redacted = write(&rig, &path, "notes", &aiko, &format!("Use {MARKER}")).await;
+    let url = format!("{path}/entries/{redacted}/redact");
+    rig.post(&url, &sue, json!({"substrings": [MARKER]})).await.ok();
+    close(&rig, &path).await;
+    rig.archive_now().await;
+    let keys = || rig.node.state.read().tenant(OWN_TENANT).unwrap().keys().clone();
+    let before = keys();
+    for text in ["second", "third"] {
+        for seq in [plain, redacted] {
+            edit(&rig, &path, seq, &aiko, text).await.ok();
+        }
+        archive(&rig, &path);
+        let page = rig.get(&format!("{path}/entries"), &sue).await.ok();
+        let all = page["entries"].as_array().unwrap().iter();
+        let notes = all.filter(|entry| entry["content"]["kind"] == "note");
+        let texts = Vec::from_iter(notes.map(|entry| entry["content"]["body"]["text"].clone()));
+        assert_eq!(texts, [text, text]);
+    }
+    // The keys are all that memory keeps of a conversation in the archive, and all that a restore compares.
+    assert_eq!(keys(), before);
+    rig.archive_now().await;
+    assert_eq!(versions(&rig, &path, plain).await, ["first", "second", "third"]);
+}
+
+#[tokio::test]
+async fn a_redaction_that_has_not_seen_an_edit_is_refused() {
+    use routing::command::{Command, Principal, RedactedKind, Redaction};
+
+    let (rig, aiko) = (staffed_rig().await, agent("aiko"));
+    let (path, id) = assigned(&rig).await;
+    let seq = write(&rig, &path, "notes", &aiko, MARKER).await;
+    let (conversation, by) = (id.parse().unwrap(), Principal::Admin("root".to_owned()));
+    for text in ["second", "third"] {
+        let question = engine::query::EntryVersion { conversation, seq };
+        let (entry, version) = rig.state.query(OWN_TENANT, question).await.unwrap().unwrap();
+        edit(&rig, &path, seq, &aiko, text).await.ok();
+        let (kind, body) = (RedactedKind::Note(by.clone()), entry.kind.replacement_body().unwrap());
+        let command = Command::Redact(Box::new(Redaction::new(&entry, version, kind, body, by.clone())));
+        let refused = rig.state.backend.command(OWN_TENANT, None, command).await.unwrap_err();
+        assert!(format!("{refused:?}").contains("StaleVersion"), "{refused:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_message_that_a_service_delivers_cannot_be_recalled() {
     let (rig, sue) = (staffed_rig().await, supervisor());
     rig.with_pigeons().await;

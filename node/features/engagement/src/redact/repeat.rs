@@ -49,9 +49,12 @@ impl RepeatedRedaction {
             return Ok(());
         };
         let found = state.query(tenant, query::EntryVersion { conversation, seq }).await?;
-        let Some((entry, slot)) = found.filter(|(entry, slot)| wanted.applies_to(entry, *slot)) else {
+        let Some((entry, slot)) = found else {
             return Ok(());
         };
+        if !wanted.applies_to(subscription, &entry)? {
+            return Ok(());
+        }
         let mut command = match wanted.replacement(subscription)? {
             Some(replacement) => replacing(&identity, &view, (&entry, slot), &replacement)?,
             None => redaction(&identity, &view, (&entry, slot), None)?.0,

@@ -9,7 +9,8 @@ use std::borrow::Cow;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{Conversation, Responses};
-use crate::ids::Millis;
+use crate::ids::{Millis, Seq};
+use crate::platform::keys::{BLOCK_SLOTS, Slot};
 use crate::sla::SlaMetric;
 use crate::state::rows::sla::OwedResponse;
 use crate::state::rows::sparse_box::{SharedDefault, SparseBox, impl_shared_default};
@@ -26,6 +27,9 @@ pub(crate) struct Extension {
     pub version_1_message_ms: Millis,
     /// The time of the latest message or note that `Activity` does not record, or 0.
     pub written_ms: Millis,
+    /// `None` unless an author has ever edited an entry. It lists each edited entry with the record of its last edit, but
+    /// only since the conversation was last restored and the entry last redacted.
+    pub edits: Option<Vec<(Seq, Seq)>>,
 }
 
 impl_shared_default!(Extension);
@@ -86,6 +90,21 @@ impl<'de> Deserialize<'de> for Extended {
 }
 
 impl Conversation {
+    /// Returns a number that identifies the recent edit of an entry, and that is not the slot of any key.
+    pub(crate) fn edit_version(&self, seq: Seq) -> Option<Slot> {
+        let (_, record) = self.extension().edits.as_ref()?.iter().find(|(of, _)| *of == seq)?;
+        Some(BLOCK_SLOTS.end | *record as Slot)
+    }
+
+    /// Drops the recent edits of the entries that `is_dropped` accepts.
+    pub(crate) fn drop_edits(&mut self, is_dropped: impl Fn(Seq) -> bool) {
+        if self.extension().edits.is_some()
+            && let Some(edits) = &mut self.extension_mut().edits
+        {
+            edits.retain(|(of, _)| !is_dropped(*of));
+        }
+    }
+
     pub(crate) fn extension(&self) -> &Extension {
         &self.tracking.extended.fields
     }

@@ -25,6 +25,8 @@ use utoipa_axum::router::OpenApiRouter;
 
 use crate::catalog::{self, Published, unknown_article};
 use crate::drafts::{self, DRAFTS, Draft};
+use crate::reasons::REASONS;
+use crate::views::VIEWS;
 use crate::votes::{self, ArticleVotes, VOTES};
 
 pub(crate) fn routes() -> OpenApiRouter<AppState> {
@@ -316,7 +318,7 @@ async fn unpublish(
     respond(&state, tenant, &name, stored).await
 }
 
-/// Deletes an article with its draft and votes.
+/// Deletes an article with its draft, views and feedback.
 ///
 /// Its published versions remain in the history of the `article` resource.
 ///
@@ -339,7 +341,7 @@ async fn delete(
         write_resource(&state, admin, tenant, &name, published.version, None).await?;
     }
     let mut batch = drafts::replace(&name, stored.draft_version(), None);
-    batch.delete(VOTES, &name);
+    batch.delete(VOTES, &name).delete(VIEWS, &name).delete(REASONS, &name);
     state.records(tenant).commit(batch).await?;
     Ok(Json(Empty {}))
 }

@@ -12,10 +12,13 @@ use axum::Json;
 use axum::extract::State;
 use engine::http::caller::Administrator;
 use engine::http::input::{PathParams, QueryParams};
+use engine::service::privacy::Subject;
 use engine::service::records::{Collection, KeyRange};
+use engine::service::subjects::ErasureReceipt;
 use engine::{AppState, Reply, routes};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use protocol::access::Identity;
 use routing::ids::{Millis, TenantId};
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
@@ -23,6 +26,8 @@ use runtime::task::spawn_blocking;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
+
+use crate::anonymous_texts::{self, Texts};
 
 /// The searches of each UTC day, by the [`key`] of its start.
 pub(crate) const DAYS: Collection<Day> = Collection::new("knowledge.failed_searches");
@@ -34,8 +39,6 @@ const PENDING_MAX: usize = 500;
 const LISTED_MAX: usize = 200;
 /// A longer text is left out rather than cut, because redaction would miss half a card number.
 const TEXT_MAX_CHARS: usize = 100;
-/// A word with more digits may be an order number or a phone number.
-const WORD_DIGITS_MAX: usize = 3;
 /// The time between writes, and the time for which a customer can still type on.
 const SETTLING_TIME: Duration = Duration::from_secs(5);
 
@@ -44,6 +47,14 @@ pub(crate) struct Day {
     counts: BTreeMap<String, u64>,
     /// The number of searches, including those that did not fit into `counts`.
     total: u64,
+}
+
+impl Texts for Day {
+    fn remove(&mut self, is_unwanted: &dyn Fn(&str) -> bool) -> usize {
+        let before = self.counts.len();
+        self.counts.retain(|text, _| !is_unwanted(text));
+        before - self.counts.len()
+    }
 }
 
 struct Miss {
@@ -84,16 +95,6 @@ pub(crate) fn note(state: &AppState, tenant: TenantId, searcher: Option<String>,
     }
 }
 
-/// Returns the lowercase words of `text`, without those that could identify a person.
-fn normalize(text: &str) -> String {
-    let is_personal =
-        |word: &str| word.contains('@') || word.chars().filter(|c| c.is_numeric()).count() > WORD_DIGITS_MAX;
-    let words = text
-        .split_whitespace()
-        .map(|word| if is_personal(word) { "…" } else { word });
-    Vec::from_iter(words).join(" ").to_lowercase()
-}
-
 async fn write(state: &AppState, tenant: TenantId, mut texts: Vec<String>) -> Result<(), Problem> {
     let records = state.records(tenant);
     if !records.supports_transactions().await? {
@@ -102,7 +103,7 @@ async fn write(state: &AppState, tenant: TenantId, mut texts: Vec<String>) -> Re
     let rules = engine::redaction::load_rules(&*state.backend, tenant).await?;
     for text in &mut texts {
         rules.redact(text);
-        *text = normalize(text);
+        *text = anonymous_texts::mask(text).to_lowercase();
     }
     let add = |day: Option<Day>| {
         let mut day = day.unwrap_or_default();
@@ -151,6 +152,16 @@ pub(crate) async fn run(state: AppState) {
         tokio::time::sleep(SETTLING_TIME).await;
         flush(&state, SETTLING_TIME).await;
     }
+}
+
+/// Removes the searches that mention a contact.
+pub(crate) fn erase<'a>(
+    state: &'a AppState,
+    by: &'a Identity,
+    subject: &'a Subject,
+    receipt: &'a mut ErasureReceipt,
+) -> BoxFuture<'a, Result<(), Problem>> {
+    Box::pin(anonymous_texts::erase(state, by.tenant, DAYS, subject, receipt))
 }
 
 /// Removes the days that begin before `cutoff_ms`.

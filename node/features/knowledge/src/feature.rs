@@ -15,8 +15,8 @@ use utoipa_axum::router::OpenApiRouter;
 
 use crate::retrieval::indexer;
 use crate::{
-    catalog, drafts, editing, embeddings, failed_searches, help_center, images, intents, listing, reading, retrieval,
-    search_settings, site, votes,
+    anonymous_texts, catalog, drafts, editing, embeddings, failed_searches, help_center, images, intents, listing,
+    reading, reasons, retrieval, search_settings, site, views, votes,
 };
 
 /// The node feature that provides articles, their search and the help center.
@@ -59,6 +59,7 @@ impl Feature for KnowledgeFeature {
         extensions.insert(site::Sites::default());
         extensions.insert(help_center::RecentVotes::default());
         extensions.insert(failed_searches::Pending::default());
+        extensions.insert(views::Pending::default());
     }
 
     fn public_routes(&self) -> OpenApiRouter<AppState> {
@@ -72,6 +73,7 @@ impl Feature for KnowledgeFeature {
             .merge(listing::routes())
             .merge(images::routes())
             .merge(failed_searches::routes())
+            .merge(reasons::routes())
             .merge(votes::admin_routes())
             .merge(retrieval::routes::admin())
     }
@@ -83,6 +85,7 @@ impl Feature for KnowledgeFeature {
     fn start(&self, _: &Engine, state: &AppState, workers: &Workers) {
         self.start_retrieval(workers, state);
         workers.spawn_with("failed_searches", state.clone(), failed_searches::run);
+        workers.spawn_with("article_views", state.clone(), views::run);
     }
 
     fn stored_kinds(&self) -> Vec<StoredKind> {
@@ -90,8 +93,14 @@ impl Feature for KnowledgeFeature {
             StoredKind::records(drafts::DRAFTS.name(), About::Staff).kept_for(Retention::UNTIL_DELETED),
             StoredKind::records(images::IMAGES.name(), About::Nobody),
             StoredKind::records(votes::VOTES.name(), About::Nobody),
-            StoredKind::records(failed_searches::DAYS.name(), About::Nobody)
-                .kept_for(Retention::ReportData(Some(failed_searches::expire))),
+            StoredKind::records(views::VIEWS.name(), About::Nobody),
+            StoredKind::records(reasons::REASONS.name(), anonymous_texts::about(reasons::erase))
+                .kept_for(Retention::ReportData(Some(reasons::expire))),
+            StoredKind::records(
+                failed_searches::DAYS.name(),
+                anonymous_texts::about(failed_searches::erase),
+            )
+            .kept_for(Retention::ReportData(Some(failed_searches::expire))),
             StoredKind::internal_records(drafts::HEADERS.name(), About::Staff).kept_for(Retention::UNTIL_DELETED),
         ]
     }

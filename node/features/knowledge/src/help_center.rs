@@ -1,4 +1,4 @@
-//! The public help center: server-rendered pages that need no JavaScript.
+//! The public help center: server-rendered pages. Only suggestions and the chat need JavaScript.
 //!
 //! Navigation uses relative URLs, so a reverse proxy can serve `/help/{tenant}/` under any host and path.
 
@@ -10,13 +10,13 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use axum::Router;
 use axum::extract::{MatchedPath, Request, State};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use axum::routing::get;
+use axum::{Json, Router};
 use engine::AppState;
 use engine::http::audit::audited;
 use engine::http::caller::authenticate;
@@ -38,11 +38,12 @@ use self::pages::Pages;
 use crate::catalog::{self, best_language};
 use crate::retrieval::{self, Scope, Search};
 use crate::site::{Site, article_path};
-use crate::{failed_searches, images, votes};
+use crate::{failed_searches, images, reasons, views, votes};
 
 const QUERY_MAX_CHARS: usize = 300;
 const RESULTS_MAX: usize = 20;
-const FORM_MAX_BYTES: usize = 256;
+/// A character takes up to 12 bytes in a form.
+const FORM_MAX_BYTES: usize = 256 + 12 * reasons::TEXT_MAX_CHARS;
 /// The period in which a node counts the same vote from one address only once.
 const VOTE_WINDOW: Duration = Duration::from_secs(3_600);
 
@@ -179,11 +180,25 @@ async fn show(
     }
     match open(&state, &target, &uri, &request.headers).await {
         Ok(pages) => {
+            let viewed = viewed_article(&target.path, &uri, &request).map(str::to_owned);
             let result = Box::pin(page(&state, Arc::clone(&pages), target.path, uri)).await;
+            if let (Some(name), Ok(response)) = (viewed, &result)
+                && response.status() == StatusCode::OK
+                && pages.catalog.public(&name).is_some()
+            {
+                views::note(&state, pages.tenant, &name);
+            }
             respond(&state, &pages, result)
         }
         Err(problem) => unbranded_error(problem),
     }
+}
+
+/// Returns the name of the article that a request opens, unless a crawler sent it or it follows a vote.
+fn viewed_article<'a>(path: &'a str, uri: &Uri, request: &Parts) -> Option<&'a str> {
+    let (_, name) = path.trim_end_matches('/').split_once("/articles/")?;
+    let has_voted = parameter(uri.query().unwrap_or_default().as_bytes(), "voted").is_some();
+    (request.method == Method::GET && !has_voted && !headers::is_crawler(&request.headers)).then_some(name)
 }
 
 /// Returns whether a request has the session cookie or bearer credential of one of the tenant's staff.
@@ -230,6 +245,11 @@ async fn page(state: &AppState, pages: Arc<Pages>, path: String, uri: Uri) -> Re
             ..Search::new(&text, &pages.language)
         };
         let hits = retrieval::search(state, pages.tenant, search).await?;
+        if parameter(query.as_bytes(), "suggest").is_some() {
+            // An unfinished text is not a failed search.
+            let links = RENDERING.run(tenant, move || pages.suggestions(&text, &hits)).await?;
+            return Ok(Json(links).into_response());
+        }
         let query = text.clone();
         let (html, has_failed) = RENDERING.run(tenant, move || pages.search(&query, &hits)).await??;
         failed_searches::note(state, tenant, None, &text, has_failed);
@@ -287,7 +307,8 @@ fn render(pages: &Pages, path: &str, query: &[u8]) -> Result<Response, Problem> 
     Ok(Html(html?).into_response())
 }
 
-/// Counts the answer to "Was this article helpful?", and redirects so that a reload does not send it again.
+/// Stores the answer to "Was this article helpful?" or the reason for it, and redirects so that a reload does not send
+/// it again.
 async fn vote(
     State(state): State<AppState>,
     PathParams(target): PathParams<Target>,
@@ -311,13 +332,22 @@ async fn vote(
         }
         abuse::charge_address(Some(pages.tenant), Budget::Feedback)?;
         let form = input::whole(body, FORM_MAX_BYTES, input::deadline(FORM_MAX_BYTES)).await?;
+        let redirect = |voted: &str| {
+            let location = format!("{}?voted={voted}#page.feedback", pages.link(&article_path(name)));
+            (StatusCode::SEE_OTHER, [(header::LOCATION, location)]).into_response()
+        };
+        if let Some(reason) = parameter(&form, "reason") {
+            Box::pin(reasons::add(&state, pages.tenant, name, &reason)).await?;
+            return Ok(redirect("done"));
+        }
         let answer = parameter(&form, "helpful").filter(|answer| answer == "yes" || answer == "no");
         let answer = answer.ok_or_else(|| Problem::bad_request("bad_parameter", "`helpful` must be `yes` or `no`"))?;
         let key = (pages.tenant, name.to_owned(), address_key(address), answer == "yes");
         let count = votes::vote(&state, pages.tenant, name, answer == "yes");
         state.extension::<RecentVotes>().0.get_or_load(key, count).await?;
-        let location = format!("{}?voted={answer}#page.feedback", pages.link(&article_path(name)));
-        Ok((StatusCode::SEE_OTHER, [(header::LOCATION, location)]).into_response())
+        // The page for `no` asks for a reason, which cannot be stored before log version 2.
+        let skips_reason = answer == "no" && !state.records(pages.tenant).supports_transactions().await?;
+        Ok(redirect(if skips_reason { "done" } else { answer.as_str() }))
     };
     let result = Box::pin(counted).await;
     respond(&state, &pages, result)

@@ -10,7 +10,7 @@
 //!
 //! # The help center
 //!
-//! Images and votes are also records. A node compares the versions of its articles with the state at most every five
+//! Images, views and votes are also records. A node compares the versions of its articles with the state at most every five
 //! seconds, and reads only the changed ones (`catalog.rs`). The help center renders from that copy on blocking threads.
 //! It shares the application's origin, so `markdown.rs` must never pass raw HTML through.
 //!
@@ -22,6 +22,7 @@
 //! backed up. Inference and ranking run on a low-priority pool from the `runtime` crate. Only their outcome, such as a
 //! bot's reply or an intent label, enters the log.
 
+mod anonymous_texts;
 pub mod catalog;
 mod drafts;
 mod editing;
@@ -34,11 +35,13 @@ pub mod intents;
 mod listing;
 pub mod markdown;
 mod reading;
+mod reasons;
 pub mod retrieval;
 mod search_settings;
 mod site;
 #[cfg(test)]
 mod tests;
+mod views;
 pub mod votes;
 
 pub use feature::KnowledgeFeature;

@@ -1,6 +1,5 @@
 //! The authors' list of articles and drafts, and the status of the help center.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use axum::Json;
@@ -19,6 +18,7 @@ use utoipa_axum::router::OpenApiRouter;
 use crate::catalog::{self, Catalog};
 use crate::drafts::{HEADERS, Header};
 use crate::site::Site;
+use crate::views::VIEWS;
 use crate::votes::{ArticleVotes, VOTES};
 
 const PAGE_MAX: usize = 500;
@@ -37,8 +37,30 @@ enum ArticleView {
     Drafts,
     /// Articles for staff only.
     Internal,
-    /// Articles with "not helpful" votes, ordered by the number of those.
+    /// Articles with "not helpful" votes, ordered by the number of those unless `sort` is given.
     Unhelpful,
+}
+
+/// The value by which articles are ordered.
+#[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+enum ArticleSort {
+    /// The time of the last change.
+    Updated,
+    /// The number of views.
+    Views,
+    /// The number of "helpful" votes minus the number of "not helpful" votes.
+    Votes,
+}
+
+/// The direction in which articles are ordered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+enum ArticleOrder {
+    /// The lowest value first.
+    Asc,
+    /// The highest value first.
+    Desc,
 }
 
 #[derive(Debug, Deserialize, IntoParams)]
@@ -52,6 +74,12 @@ struct ArticleListParams {
     view: Option<ArticleView>,
     /// The name of the category to list.
     category: Option<String>,
+    /// The value to order by. Defaults to `updated`.
+    #[param(inline)]
+    sort: Option<ArticleSort>,
+    /// The direction of the order. Defaults to `desc`.
+    #[param(inline)]
+    order: Option<ArticleOrder>,
     /// The `next_cursor` value of the previous page. Omit it to get the first page.
     #[serde(default, deserialize_with = "engine::http::input::optional_integer")]
     cursor: Option<u64>,
@@ -79,6 +107,9 @@ struct ArticleSummary {
     updated_at_ms: u64,
     /// The readers' votes.
     votes: ArticleVotes,
+    /// How often customers have opened the article in the help center or the widget. A view is counted after about ten
+    /// seconds, once the cluster has enabled log version 2.
+    views: u64,
 }
 
 /// A page of articles and drafts.
@@ -92,7 +123,13 @@ struct ArticleList {
     next_cursor: Option<usize>,
 }
 
-fn summarize(catalog: &Catalog, drafts: Vec<Record<Header>>, votes: Vec<Record<ArticleVotes>>) -> Vec<ArticleSummary> {
+fn summarize(
+    catalog: &Catalog,
+    drafts: Vec<Record<Header>>,
+    votes: Vec<Record<ArticleVotes>>,
+    views: Vec<Record<u64>>,
+) -> Vec<ArticleSummary> {
+    let views = BTreeMap::from_iter(views.into_iter().map(|record| (record.key, record.value)));
     let votes = BTreeMap::from_iter(votes.into_iter().map(|record| (record.key, record.value)));
     let mut headers = BTreeMap::new();
     for (name, published) in &catalog.articles {
@@ -112,6 +149,7 @@ fn summarize(catalog: &Catalog, drafts: Vec<Record<Header>>, votes: Vec<Record<A
             has_draft,
             updated_at_ms: header.updated_at_ms,
             votes: votes.get(&name).copied().unwrap_or_default(),
+            views: views.get(&name).copied().unwrap_or_default(),
             name,
         }
     });
@@ -132,9 +170,15 @@ fn select(mut articles: Vec<ArticleSummary>, params: &ArticleListParams, limit: 
             && (params.category.is_none() || params.category == article.category)
             && texts.any(|text| text.to_lowercase().contains(&wanted))
     });
-    articles.sort_by_key(|article| match params.view {
-        Some(ArticleView::Unhelpful) => Reverse(article.votes.did_not_help),
-        _ => Reverse(article.updated_at_ms),
+    let direction: i128 = if params.order == Some(ArticleOrder::Asc) { 1 } else { -1 };
+    articles.sort_by_key(|article| {
+        let value = match (params.sort, params.view) {
+            (Some(ArticleSort::Views), _) => i128::from(article.views),
+            (Some(ArticleSort::Votes), _) => i128::from(article.votes.helped) - i128::from(article.votes.did_not_help),
+            (None, Some(ArticleView::Unhelpful)) => i128::from(article.votes.did_not_help),
+            (Some(ArticleSort::Updated) | None, _) => i128::from(article.updated_at_ms),
+        };
+        direction * value
     });
     let total = articles.len();
     let start = params.cursor.unwrap_or(0).min(total as u64) as usize;
@@ -145,7 +189,7 @@ fn select(mut articles: Vec<ArticleSummary>, params: &ArticleListParams, limit: 
     }
 }
 
-/// Lists articles and drafts, most recently changed first.
+/// Lists articles and drafts, by default most recently changed first.
 ///
 /// # Errors
 /// Returns 400 `bad_parameter` if `limit` is out of range.
@@ -164,8 +208,9 @@ async fn list(
     let (limit, records) = (page_limit(params.limit, PAGE_MAX)?, state.records(tenant));
     let drafts = records.all(HEADERS, KeyRange::all()).await?;
     let votes = records.all(VOTES, KeyRange::all()).await?;
+    let views = records.all(VIEWS, KeyRange::all()).await?;
     let catalog = catalog::refresh(&state, tenant).await?;
-    let page = spawn_blocking(move || select(summarize(&catalog, drafts, votes), &params, limit));
+    let page = spawn_blocking(move || select(summarize(&catalog, drafts, votes, views), &params, limit));
     page.await.map(Json).map_err(|_| Problem::internal())
 }
 

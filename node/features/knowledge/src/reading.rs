@@ -16,8 +16,8 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::catalog::{self, best_language, translate, unknown_article};
-use crate::markdown;
 use crate::site::Site;
+use crate::{markdown, views};
 
 /// Leaves room for a greeting within the size limit of a message.
 const MESSAGE_MAX_BYTES: usize = 24_000;
@@ -56,6 +56,8 @@ struct ArticleContent {
 
 /// Retrieves a published article for display.
 ///
+/// A customer's request counts as a view.
+///
 /// # Errors
 /// Returns 404 `unknown_article` if no such article is published, or if a customer requests an internal article.
 #[utoipa::path(
@@ -78,6 +80,9 @@ async fn get(
         None => catalog.articles.get(&name),
     };
     let published = found.cloned().ok_or_else(|| unknown_article(&name))?;
+    if identity.customer().is_some() {
+        views::note(&state, identity.tenant, &name);
+    }
     let content = spawn_blocking(move || {
         let article = &published.article;
         let language = best_language(&article.title, params.language.as_deref().unwrap_or_default());

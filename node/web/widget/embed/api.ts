@@ -42,7 +42,14 @@ export function installApi(widget: Widget): void {
   }
 
   const commands: Record<string, (...values: never[]) => unknown> = {
-    open: () => widget.setOpen(true),
+    async open(screen?: string) {
+      widget.setOpen(true);
+      if (screen !== "new" && screen !== "home") return;
+      messenger.goHome(screen === "new");
+      // Connecting restores the conversation that this tab showed last.
+      await messenger.options.ensureConnected?.();
+      messenger.chat?.select();
+    },
     close: () => widget.setOpen(false),
     show: () => widget.setHidden(false),
     hide: () => widget.setHidden(true),

@@ -1,4 +1,4 @@
-//! The `Accept-Language` and `Content-Security-Policy` headers.
+//! The `Accept-Language`, `User-Agent` and `Content-Security-Policy` headers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +23,16 @@ pub(super) fn accepted_language<'a, T>(request: &HeaderMap, available: &'a BTree
     best
 }
 
-/// Returns the policy of a page. Scripts and connections are allowed only for the widget.
+/// Returns whether a request says that it comes from a search engine or a link preview.
+pub(super) fn is_crawler(request: &HeaderMap) -> bool {
+    let agent = request.get(header::USER_AGENT).and_then(|value| value.to_str().ok());
+    let agent = agent.unwrap_or_default().to_ascii_lowercase();
+    ["bot", "crawl", "spider", "externalhit"]
+        .into_iter()
+        .any(|word| agent.contains(word))
+}
+
+/// Returns the policy of a page. It allows the page's own script, and the widget if the site has one.
 pub(super) fn content_security_policy(state: &AppState, nonce: &str, has_widget: bool) -> HeaderValue {
     let metadata = state.backend.metadata();
     let urls = metadata.nodes.values().map(String::as_str).chain([&*state.public_url]);
@@ -31,16 +40,18 @@ pub(super) fn content_security_policy(state: &AppState, nonce: &str, has_widget:
         .filter_map(|url| Some(Url::parse(url).ok()?.origin().ascii_serialization()))
         .collect();
     let nodes = Vec::from_iter(origins).join(" ");
-    let mut policy = format!(
+    let common = format!(
         "default-src 'none'; style-src 'nonce-{nonce}'; img-src 'self' https: data: blob: {nodes}; \
          form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
     );
-    if has_widget {
+    let policy = if has_widget {
         let sockets = nodes.replace("http://", "ws://").replace("https://", "wss://");
-        policy = format!(
-            "{policy}; script-src {}; connect-src {nodes} {sockets}; media-src {nodes} blob:",
+        format!(
+            "{common}; script-src 'nonce-{nonce}' {}; connect-src 'self' {nodes} {sockets}; media-src {nodes} blob:",
             state.public_url
-        );
-    }
+        )
+    } else {
+        format!("{common}; script-src 'nonce-{nonce}'; connect-src 'self'")
+    };
     HeaderValue::from_bytes(policy.as_bytes()).unwrap_or(HeaderValue::from_static("default-src 'none'"))
 }

@@ -9,14 +9,15 @@ use serde_json::{Value, json};
 
 use super::templates::{self, language_name, string};
 use crate::catalog::{Catalog, Published, best_language, find_language, translate};
-use crate::markdown;
 use crate::retrieval::ArticleHit;
 use crate::site::{Site, article_path, category_path};
+use crate::{markdown, reasons};
 
 const DEFAULT_COLOR: &str = "#3e63dd";
 const RIGHT_TO_LEFT: [&str; 4] = ["ar", "fa", "he", "ur"];
 /// The number of a category's articles on the home page, and below one of them.
 const PREVIEW_ARTICLES: usize = 5;
+const SUGGESTIONS_MAX: usize = 6;
 const PAGE_ARTICLES: usize = 50;
 /// The number of URLs in one sitemap. It bounds the work that an anonymous request causes.
 const SITEMAP_URLS: usize = 1_000;
@@ -34,7 +35,7 @@ pub(super) struct Pages {
     pub origin: Arc<str>,
     /// The relative URL of the site's root from the requested page, such as `../../`.
     pub root: String,
-    /// The value that allows the page's style element.
+    /// The value that allows the page's style and script elements.
     pub nonce: String,
 }
 
@@ -207,14 +208,15 @@ impl Pages {
             "outline": body.outline,
             "related": related,
             "voted": voted,
+            "reason_max": reasons::TEXT_MAX_CHARS,
         });
         self.layout(page, Some(&path), |language| article.title.contains_key(language))
     }
 
-    /// Returns the page of results, and whether it has none.
-    pub(super) fn search(&self, query: &str, hits: &[ArticleHit]) -> Result<(String, bool), Problem> {
+    /// Returns up to `limit` articles that match a search, each with the language in which to show it.
+    fn matches(&self, query: &str, hits: &[ArticleHit], limit: usize) -> Vec<(&Published, &str)> {
         // The index can lag behind the catalog, which therefore decides what is public.
-        let entries = hits.iter().filter_map(|hit| {
+        let found = hits.iter().filter_map(|hit| {
             let published = self.catalog.public(&hit.name)?;
             let titles = &published.article.title;
             let wanted = if titles.contains_key(&self.language) {
@@ -222,7 +224,7 @@ impl Pages {
             } else {
                 &hit.language
             };
-            Some(self.article_entry(published, best_language(titles, wanted)))
+            Some((&**published, best_language(titles, wanted)))
         });
         // The index has only whole words, but people also search for a part of one.
         let wanted = query.to_lowercase();
@@ -232,8 +234,22 @@ impl Pages {
                 && title.is_some_and(|title| title.to_lowercase().contains(&wanted))
                 && hits.iter().all(|hit| hit.name != published.name)
         });
-        let by_title = by_title.map(|published| self.article_entry(published, &self.language));
-        let entries: Vec<Value> = entries.chain(by_title).take(PAGE_ARTICLES).collect();
+        let by_title = by_title.map(|published| (&**published, self.language.as_str()));
+        found.chain(by_title).take(limit).collect()
+    }
+
+    /// Returns the links to show below the search field. They are relative to the page of results.
+    pub(super) fn suggestions(&self, query: &str, hits: &[ArticleHit]) -> Value {
+        (self.matches(query, hits, SUGGESTIONS_MAX).into_iter())
+            .map(|(published, language)| self.article_link(published, language))
+            .collect()
+    }
+
+    /// Returns the page of results, and whether it has none.
+    pub(super) fn search(&self, query: &str, hits: &[ArticleHit]) -> Result<(String, bool), Problem> {
+        let entries: Vec<Value> = (self.matches(query, hits, PAGE_ARTICLES).into_iter())
+            .map(|(published, language)| self.article_entry(published, language))
+            .collect();
         let title = string(&self.language, "results");
         let page = json!({ "kind": "list", "title": title, "query": query, "articles": entries });
         Ok((self.layout(page, None, |_| false)?, entries.is_empty()))

@@ -23,6 +23,7 @@ static TEMPLATES: LazyLock<Environment<'static>> = LazyLock::new(|| {
             .expect("the built-in templates are valid");
     }
     environment.add_global("style", Value::from_safe_string(include_str!("style.css").to_owned()));
+    environment.add_global("script", Value::from_safe_string(include_str!("script.js").to_owned()));
     environment
 });
 

@@ -27,8 +27,12 @@ async fn get(site: &Router, path: &str) -> TestResponse {
 }
 
 async fn vote(site: &Router, name: &str) -> TestResponse {
+    submit(site, name, "helpful=no").await
+}
+
+async fn submit(site: &Router, name: &str, form: &str) -> TestResponse {
     let path = format!("/help/{OWN_TENANT}/en/articles/{name}");
-    let mut request = TestNode::request("POST", &path, None, Some("helpful=no".to_owned()));
+    let mut request = TestNode::request("POST", &path, None, Some(form.to_owned()));
     request
         .extensions_mut()
         .insert(ClientAddress("192.0.2.1".parse().unwrap()));
@@ -63,6 +67,7 @@ async fn no_page_shows_drafts_or_internal_articles() {
         "en/articles/returns",
         "en/search?q=refund",
         "en/search?q=REF",
+        "en/search?q=refund&suggest=",
         "en/sitemap.xml",
     ] {
         let text = get(&site, path).await.text;
@@ -102,7 +107,10 @@ async fn pages_are_escaped_and_name_their_translations() {
         assert!(page.text.contains(expected), "{expected}: {}", page.text);
     }
     let policy = page.header("content-security-policy").unwrap();
-    assert!(policy.starts_with("default-src 'none'") && !policy.contains("script-src"));
+    assert!(policy.starts_with("default-src 'none'"));
+    let (_, after) = page.text.split_once(r#"<script type="module" nonce=""#).unwrap();
+    let (nonce, _) = after.split_once('"').unwrap();
+    assert!(policy.contains(&format!("script-src 'nonce-{nonce}';")), "{policy}");
     assert!(
         get(&site, "en/search?q=%22%3Cb")
             .await
@@ -179,7 +187,13 @@ async fn searches_without_results_are_counted_redacted_and_expire() {
     let (node, site) = site().await;
     let rule = json!({ "pattern": "Zorblax", "replacement": "[name]" });
     put(&node, "redaction_rule", "names", rule).await;
-    for query in ["Samovar+warranty", "refund", "REF", "Zorblax+ann@shop.example+48213"] {
+    for query in [
+        "Samovar+warranty",
+        "refund",
+        "REF",
+        "unfinis&suggest=",
+        "Zorblax+ann@shop.example+48213",
+    ] {
         get(&site, &format!("en/search?q={query}")).await;
     }
     let ann = testing::customer("ann");
@@ -202,4 +216,68 @@ async fn searches_without_results_are_counted_redacted_and_expire() {
         .unwrap();
     let report = admin(&node, "GET", "knowledge/failed-searches", None).await.ok();
     assert_eq!(report["total"], 0);
+}
+
+#[tokio::test]
+async fn views_of_customers_are_counted_in_batches_and_order_the_list() {
+    let (node, site) = site().await;
+    put(&node, "article", "delivery", article("Delivery", "Two days")).await;
+    for path in [
+        "en/articles/returns",
+        "ja/articles/returns",
+        "en/articles/returns?voted=yes",
+        "de/articles/returns",
+    ] {
+        get(&site, path).await;
+    }
+    let mut crawl = TestNode::request("GET", &format!("/help/{OWN_TENANT}/en/articles/returns"), None, None);
+    crawl
+        .headers_mut()
+        .insert("user-agent", "Googlebot/2.1".parse().unwrap());
+    assert_eq!(TestNode::send(&site, crawl).await.status, 200);
+    let list = admin(&node, "GET", "knowledge/articles?sort=views", None).await.ok();
+    assert_eq!(list["articles"][0]["views"], 0, "a view is not a write");
+    crate::views::flush(&node.state).await;
+    for token in [testing::customer("ann"), testing::agent("aiko")] {
+        node.get("/v1/articles/returns/content", &token).await.ok();
+    }
+    crate::views::flush(&node.state).await;
+    vote(&site, "returns").await;
+    for (query, name, views) in [
+        ("sort=views", "returns", 3),
+        ("sort=views&order=asc", "delivery", 0),
+        ("sort=votes", "delivery", 0),
+        ("sort=votes&order=asc", "returns", 3),
+    ] {
+        let list = admin(&node, "GET", &format!("knowledge/articles?{query}"), None)
+            .await
+            .ok();
+        assert_eq!(list["articles"][0]["name"], name, "{query}");
+        assert_eq!(list["articles"][0]["views"], views, "{query}");
+    }
+}
+
+async fn reasons(node: &TestNode) -> Vec<String> {
+    let list = admin(node, "GET", "knowledge/articles/returns/reasons", None)
+        .await
+        .ok();
+    let reasons = list["reasons"].as_array().unwrap().iter();
+    reasons
+        .map(|reason| reason["text"].as_str().unwrap().to_owned())
+        .collect()
+}
+
+#[tokio::test]
+async fn reasons_are_masked_limited_and_expire() {
+    let (node, site) = site().await;
+    for form in ["reason=No+fees", "reason=Order+48213+is+late", "reason=No+fees"] {
+        assert_eq!(submit(&site, "returns", form).await.status, 303);
+    }
+    let long = format!("reason={}", "a".repeat(501));
+    assert_eq!(submit(&site, "returns", &long).await.status, 400);
+    assert_eq!(reasons(&node).await, ["No fees", "Order … is late"]);
+    crate::reasons::expire(&node.state, OWN_TENANT, 1).await.unwrap();
+    assert_eq!(reasons(&node).await.len(), 2);
+    crate::reasons::expire(&node.state, OWN_TENANT, u64::MAX).await.unwrap();
+    assert!(reasons(&node).await.is_empty());
 }

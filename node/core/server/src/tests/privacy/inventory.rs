@@ -198,3 +198,31 @@ async fn a_repeated_erasure_leaves_the_conversations_that_the_restore_did_not_er
     );
     assert_eq!(rig.get(&path, &supervisor()).await.status, 200);
 }
+
+#[tokio::test]
+async fn an_erasure_deletes_the_searches_and_reasons_that_name_the_contact() {
+    let rig = crate::tests::rig().await;
+    let records = rig.state.records(OWN_TENANT);
+    let searches = Collection::<Value>::new("knowledge.failed_searches");
+    let day = json!({ "counts": { "order of ann": 1, "annual fee": 2 }, "total": 3 });
+    records.put(searches, "day", &day).await.unwrap();
+    let reasons = Collection::<Value>::new("knowledge.reasons");
+    let (named, other) = (
+        json!({ "text": "Call Ms. Okapi", "at_ms": 2 }),
+        json!({ "text": "Too short", "at_ms": 1 }),
+    );
+    let stored = json!({ "reasons": [named, other] });
+    records.put(reasons, "returns", &stored).await.unwrap();
+
+    let (path, name) = ("/v1/contacts/ann", json!({ "fields": { "name": "Ann Okapi" } }));
+    rig.call("PATCH", path, &supervisor(), name).await.ok();
+    let erased = rig.call("DELETE", path, &supervisor(), json!(null)).await.ok();
+    for (collection, key, rest) in [
+        (searches, "day", json!({ "counts": { "annual fee": 2 }, "total": 3 })),
+        (reasons, "returns", json!({ "reasons": [other] })),
+    ] {
+        assert_eq!(records.get(collection, key).await.unwrap().unwrap().value, rest);
+        let removed = erased["receipt"]["removed"].as_array().unwrap();
+        assert!(removed.contains(&json!({ "kind": collection.name(), "count": 1 })));
+    }
+}

@@ -1,4 +1,5 @@
 import clsx from "clsx";
+import { ArrowDown, ArrowUp } from "lucide-react";
 import { type ReactNode, useState } from "react";
 import { Link, useFilter } from "react-aria-components";
 import { t } from "@/i18n";
@@ -13,6 +14,8 @@ export interface Column<Row> {
   isSecondary?: boolean;
   /** As narrow as its content, such as a menu button. */
   isCompact?: boolean;
+  /** Makes the heading a button that sorts. `direction` is set if the rows are in this column's order. */
+  sort?: { direction?: "ascending" | "descending"; onPress: () => void };
 }
 
 interface ItemTableProps<Row> {
@@ -57,8 +60,15 @@ export function ItemTable<Row>({ label, items, rowKey, columns, href, searchText
         <thead>
           <tr>
             {columns.map((column) => (
-              <th key={column.label} scope="col" className={classOf(column)}>
-                {column.label || <span className="sr-only">{t("settings.moreActions")}</span>}
+              <th key={column.label} scope="col" className={classOf(column)} aria-sort={column.sort?.direction}>
+                {column.sort ? (
+                  <button type="button" className={styles.sort} onClick={column.sort.onPress}>
+                    {column.label}
+                    {column.sort.direction === "ascending" ? <ArrowUp size={12} /> : <ArrowDown size={12} />}
+                  </button>
+                ) : (
+                  column.label || <span className="sr-only">{t("settings.moreActions")}</span>
+                )}
               </th>
             ))}
           </tr>

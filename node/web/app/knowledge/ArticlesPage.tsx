@@ -36,6 +36,7 @@ import { StatusBadge } from "./StatusBadge";
 const EditorPage = lazyPage(() => import("./editor/EditorPage"), "EditorPage");
 const Library = lazyPage(() => import("./Library"), "Library");
 const VIEWS = ["published", "drafts", "internal", "unhelpful"] as const;
+const SORTS = ["updated", "views", "votes"] as const;
 const PAGE_SIZE = 50;
 
 export function ArticlesPage() {
@@ -87,19 +88,30 @@ function ArticleList() {
   const [q, setText] = useState(search.get("q") ?? "");
   const view = VIEWS.find((view) => view === search.get("view"));
   const category = search.get("category") ?? undefined;
+  const sort = SORTS.find((sort) => sort === search.get("sort"));
+  const order = search.get("order") === "asc" ? ("asc" as const) : undefined;
   const cursor = Number(search.get("cursor")) || 0;
   const query = useQuery({
-    queryKey: ["article-list", q, view, category, cursor],
-    queryFn: () => listArticles({ q, view, category, cursor, limit: PAGE_SIZE }),
+    queryKey: ["article-list", q, view, category, sort, order, cursor],
+    queryFn: () => listArticles({ q, view, category, sort, order, cursor, limit: PAGE_SIZE }),
     placeholderData: keepPreviousData,
     staleTime: 0,
   });
 
   function show(changes: Record<string, string | number>) {
-    const next = Object.entries({ q, view, category, ...changes }).flatMap(([key, value]) =>
+    const next = Object.entries({ q, view, category, sort, order, ...changes }).flatMap(([key, value]) =>
       value ? [[key, String(value)]] : [],
     );
     void navigate({ href: `${ARTICLES_PATH}?${new URLSearchParams(next)}`, replace: true });
+  }
+
+  function sortBy(column: (typeof SORTS)[number]) {
+    const isSorted = column === (sort ?? (view === "unhelpful" ? undefined : "updated"));
+    const direction = order ? ("ascending" as const) : ("descending" as const);
+    return {
+      direction: isSorted ? direction : undefined,
+      onPress: () => show({ sort: column, order: isSorted && !order ? "asc" : "" }),
+    };
   }
 
   const empty = <EmptyState icon={BookOpen} title={t("knowledge.empty")} description={t("knowledge.empty.hint")} />;
@@ -122,7 +134,7 @@ function ArticleList() {
             ...VIEWS.map((id) => ({ id, label: t(`knowledge.view.${id}`) })),
           ]}
           value={view ?? ""}
-          onChange={(view) => show({ view })}
+          onChange={(view) => show(view === "unhelpful" ? { view, sort: "", order: "" } : { view })}
         />
         <Select
           aria-label={t("knowledge.category")}
@@ -162,13 +174,22 @@ function ArticleList() {
                   isSecondary: true,
                 },
                 {
+                  label: t("knowledge.views"),
+                  sort: sortBy("views"),
+                  cell: (row) => (row.internal && !row.views ? "–" : formatNumber(row.views)),
+                  isSecondary: true,
+                  isCompact: true,
+                },
+                {
                   label: t("knowledge.feedback"),
+                  sort: sortBy("votes"),
                   cell: (row) => <Votes {...row.votes} />,
                   isSecondary: true,
                   isCompact: true,
                 },
                 {
                   label: t("settings.updated"),
+                  sort: sortBy("updated"),
                   cell: (row) => <RelativeTime at={row.updated_at_ms} className={styles.inline} />,
                   isSecondary: true,
                   isCompact: true,

@@ -27,7 +27,7 @@ import {
 import { ResourceHistory } from "@/forms/ResourceActions";
 import { language, t } from "@/i18n";
 import { ColorField } from "@/settings/widgets/ColorField";
-import { Badge, Card, Checkbox, LinkButton, TextField } from "@/ui";
+import { Badge, Banner, Card, Checkbox, LinkButton, TextField } from "@/ui";
 import { fetchHelpCenter, useHelpCenter } from "./queries";
 
 type Settings = Schemas["HelpCenter"];
@@ -57,6 +57,14 @@ async function allowWidget({ name, resource, version }: Item<"widget">, url: str
   await changeResources([{ kind: "widget", name, resource: { ...resource, origins }, expected_version: version }]);
 }
 
+/** Creates a widget for the site, so that a workspace without one can be contacted from there. Returns its name. */
+async function createWidget({ color, logo }: Settings, url: string) {
+  const name = "help-center";
+  const resource = { origins: [new URL(url).origin], articles: true, color, logo };
+  await changeResources([{ kind: "widget", name, resource, expected_version: 0 }]);
+  return name;
+}
+
 function HelpCenterForm({
   saved,
   widgets,
@@ -68,6 +76,7 @@ function HelpCenterForm({
 }) {
   const workspace = useDirectory().data?.workspace ?? "";
   const [first] = widgets;
+  const createsWidget = !saved && !first;
   const form = useForm<Settings>({
     saved: saved?.resource ?? {
       title: { [language]: t("knowledge.site.defaultTitle", { workspace }) },
@@ -80,7 +89,10 @@ function HelpCenterForm({
     isNew: !saved,
     canEdit: useCanWrite("help_center"),
     validate: ({ title }) => ({ "/title": !localized(title) && t("settings.required") }),
-    async save(body) {
+    async save(value) {
+      const body = createsWidget
+        ? { ...value, widget: await createWidget(value, value.base_url || status.url) }
+        : value;
       const headers = saved ? { "If-Match": `"${saved.version}"` } : { "If-None-Match": "*" };
       const request = { ...inWorkspace({ name: saved?.name ?? "default" }), headers, body };
       await unwrap(api.PUT("/v1/admin/tenants/{tenant}/resources/help_center/{name}", request));
@@ -143,6 +155,8 @@ function HelpCenterForm({
           description={t("knowledge.site.widget.hint")}
           {...form.field("widget")}
         />
+        {createsWidget && <Hint>{t("knowledge.site.widget.new")}</Hint>}
+        {!createsWidget && !form.value.widget && <Banner tone="warning">{t("knowledge.site.widget.none")}</Banner>}
         <ChoiceField
           label={t("knowledge.site.language")}
           description={t("knowledge.site.language.hint")}

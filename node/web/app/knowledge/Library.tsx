@@ -1,14 +1,14 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useInfiniteQuery, useQuery } from "@tanstack/react-query";
-import { BookOpen, ExternalLink, SearchX } from "lucide-react";
+import { BookOpen, ExternalLink, Link, Printer, SearchX } from "lucide-react";
 import { useState } from "react";
 import { useDebounced } from "@/conversation/useDebounced";
 import { api, keys, unwrap } from "@/data";
-import { editPath, ItemTable, Loaded, localized, SettingsPage, usePageLocation } from "@/forms";
+import { editPath, Hint, ItemTable, Loaded, localized, SettingsPage, usePageLocation } from "@/forms";
 import { language, t } from "@/i18n";
-import { Badge, Button, EmptyState, LinkButton, SearchField } from "@/ui";
+import { Badge, Button, copyText, EmptyState, IconButton, LinkButton, printPage, SearchField } from "@/ui";
 import { ArticleBody, useArticleContent } from "./ArticleReader";
-import { ARTICLES_PATH } from "./queries";
+import { ARTICLES_PATH, staffUrl } from "./queries";
 
 interface Row {
   name: string;
@@ -26,14 +26,26 @@ export function Library() {
 
 function Article({ name }: { name: string }) {
   const query = useArticleContent(name, language);
-  const link = query.data?.url && (
-    <LinkButton icon={ExternalLink} target="_blank" href={query.data.url}>
-      {t("knowledge.library.open")}
-    </LinkButton>
+  const url = query.data?.url;
+  const actions = query.data && (
+    <>
+      <IconButton icon={Printer} label={t("ui.print")} onPress={() => printPage()} />
+      <IconButton
+        icon={Link}
+        label={t(url ? "knowledge.copyLink" : "knowledge.copyStaffLink")}
+        onPress={() => copyText(url ?? staffUrl(name))}
+      />
+      {url && (
+        <LinkButton icon={ExternalLink} target="_blank" href={url}>
+          {t("knowledge.library.open")}
+        </LinkButton>
+      )}
+    </>
   );
   return (
-    <SettingsPage title={query.data?.title} back={ARTICLES_PATH} actions={link}>
+    <SettingsPage title={query.data?.title} back={ARTICLES_PATH} actions={actions}>
       <Loaded query={query}>{(content) => <ArticleBody content={content} />}</Loaded>
+      <Hint>{t("knowledge.library.editors")}</Hint>
     </SettingsPage>
   );
 }
@@ -107,6 +119,7 @@ function ArticleList() {
           {t("common.loadMore")}
         </Button>
       )}
+      <Hint>{t("knowledge.library.editors")}</Hint>
     </SettingsPage>
   );
 }

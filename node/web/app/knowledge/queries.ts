@@ -1,7 +1,7 @@
 import type { paths, Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { ApiError, api, errorMessage, keys, unwrap } from "@/data";
-import { fieldProblems, inWorkspace, localized, useResourceList } from "@/forms";
+import { editPath, fieldProblems, inWorkspace, localized, useResourceList } from "@/forms";
 import { t } from "@/i18n";
 
 export type Article = Schemas["Article"];
@@ -23,6 +23,9 @@ export const UNSAVED: Editable = {
   is_public: false,
   votes: { helped: 0, did_not_help: 0 },
 };
+
+/** Returns the URL at which any member reads or edits an article. */
+export const staffUrl = (name: string) => location.origin + editPath(ARTICLES_PATH, name);
 
 export const listArticles = (query: ListQuery) =>
   unwrap(api.GET(`${KNOWLEDGE}/articles`, { params: { ...inWorkspace().params, query } }));
@@ -46,6 +49,8 @@ export const publishDraft = (name: string, { draft_version }: Versions) =>
 export const discardDraft = (name: string) => unwrap(api.DELETE(`${ARTICLE}/draft`, inWorkspace({ name })));
 export const unpublishArticle = (name: string) => unwrap(api.POST(`${ARTICLE}/unpublish`, inWorkspace({ name })));
 export const deleteArticle = (name: string) => unwrap(api.DELETE(ARTICLE, inWorkspace({ name })));
+
+export const listReasons = (name: string) => unwrap(api.GET(`${ARTICLE}/reasons`, inWorkspace({ name })));
 
 export const fetchHelpCenter = () => unwrap(api.GET(`${KNOWLEDGE}/help-center`, inWorkspace()));
 

@@ -1,8 +1,10 @@
-import { BookmarkPlus } from "lucide-react";
+import { useNavigate } from "@tanstack/react-router";
+import { BookmarkPlus, FilePlus } from "lucide-react";
 import { createContext, use } from "react";
-import { useNames } from "@/data";
+import { useCan, useNames } from "@/data";
 import { type MessageParts, parseBody } from "@/data/body";
 import { t } from "@/i18n";
+import { prefill } from "@/knowledge/prefill";
 import { MenuItem } from "@/ui";
 import type { Row } from "./types";
 
@@ -16,7 +18,21 @@ export interface SentMessage extends MessageParts {
 /** Opens the dialog that saves a message. Only a screen that provides it has the menu item. */
 export const SaveAsCanned = createContext<((message: SentMessage) => void) | undefined>(undefined);
 
-/** Returns the menu item that saves a row as a canned response, if staff wrote its message. */
+function SaveAsArticle({ body }: { body: Parameters<typeof parseBody>[0] }) {
+  const navigate = useNavigate();
+  if (!useCan("content:write")) return null;
+  function open() {
+    prefill.text = parseBody(body).text;
+    void navigate({ href: "/knowledge/articles/new?from=message" });
+  }
+  return (
+    <MenuItem icon={FilePlus} onAction={open}>
+      {t("conversation.saveAsArticle")}
+    </MenuItem>
+  );
+}
+
+/** Returns the menu items that save a row as a canned response or an article, if staff wrote its message. */
 export function useSaveAsCanned({ entry: { content }, email, files = [] }: Row) {
   const save = use(SaveAsCanned);
   const { member } = useNames();
@@ -27,8 +43,11 @@ export function useSaveAsCanned({ entry: { content }, email, files = [] }: Row) 
     files: files.flatMap(({ content }) => (content.kind === "file" && content.file !== email?.original ? content : [])),
   });
   return (
-    <MenuItem icon={BookmarkPlus} onAction={() => save(message())}>
-      {t("conversation.saveAsCanned")}
-    </MenuItem>
+    <>
+      <MenuItem icon={BookmarkPlus} onAction={() => save(message())}>
+        {t("conversation.saveAsCanned")}
+      </MenuItem>
+      <SaveAsArticle body={content.body} />
+    </>
   );
 }

@@ -1,10 +1,35 @@
-import { ExternalLink, Globe } from "lucide-react";
+import { useQuery } from "@tanstack/react-query";
+import { ExternalLink, Globe, Link } from "lucide-react";
 import { useState } from "react";
 import { errorMessage, useCan } from "@/data";
-import { Actions, Advanced, ChoiceField, changeResources, Hint, ListField, NumberField, uniqueName } from "@/forms";
+import {
+  Actions,
+  Advanced,
+  ChoiceField,
+  changeResources,
+  Hint,
+  ListField,
+  Loaded,
+  NumberField,
+  uniqueName,
+} from "@/forms";
 import { t } from "@/i18n";
-import { Card, formatNumber, LinkButton, Properties, Property, Radio, RadioGroup, TextField, toast } from "@/ui";
-import { useCategoryOptions, useHelpCenter } from "../queries";
+import {
+  Button,
+  Card,
+  copyText,
+  formatNumber,
+  LinkButton,
+  Properties,
+  Property,
+  Radio,
+  RadioGroup,
+  RelativeTime,
+  TextField,
+  toast,
+} from "@/ui";
+import styles from "../Knowledge.module.css";
+import { listReasons, staffUrl, useCategoryOptions, useHelpCenter } from "../queries";
 import { StatusBadge } from "../StatusBadge";
 import type { Draft } from "./useDraft";
 
@@ -41,6 +66,7 @@ function Status({ draft: { name, stored, edited, error, hasConflict }, language 
   const canSetUp = useCan("settings:write");
   const hasDraft = stored.draft_version > 0 || Boolean(edited);
   const progress = error || hasConflict ? "notSaved" : edited ? "saving" : "draftSaved";
+  const url = stored.is_public && site?.published && `${site.url}/${language}/articles/${encodeURIComponent(name)}`;
   return (
     <Card title={t("knowledge.status")}>
       <Actions>
@@ -51,15 +77,14 @@ function Status({ draft: { name, stored, edited, error, hasConflict }, language 
         <Property label={t("knowledge.helpful")}>{formatNumber(stored.votes.helped)}</Property>
         <Property label={t("knowledge.unhelpful")}>{formatNumber(stored.votes.did_not_help)}</Property>
       </Properties>
-      {stored.is_public && site?.published && (
-        <LinkButton
-          icon={ExternalLink}
-          target="_blank"
-          href={`${site.url}/${language}/articles/${encodeURIComponent(name)}`}
-        >
+      {url && (
+        <LinkButton icon={ExternalLink} target="_blank" href={url}>
           {t("knowledge.viewArticle")}
         </LinkButton>
       )}
+      <Button icon={Link} onPress={() => copyText(url || staffUrl(name))}>
+        {t(url ? "knowledge.copyLink" : "knowledge.copyStaffLink")}
+      </Button>
       {stored.is_public && site?.published === false && canSetUp && (
         <LinkButton icon={Globe} href="/knowledge/help-center">
           {t("knowledge.site.setUp")}
@@ -69,11 +94,34 @@ function Status({ draft: { name, stored, edited, error, hasConflict }, language 
   );
 }
 
+function Reasons({ name }: { name: string }) {
+  const query = useQuery({ queryKey: ["article-reasons", name], queryFn: () => listReasons(name), staleTime: 0 });
+  return (
+    <Card title={t("knowledge.reasons")}>
+      <Loaded query={query}>
+        {({ reasons }) =>
+          reasons.length ? (
+            reasons.map(({ text, at_ms }) => (
+              <div key={text} className={styles.wrap}>
+                <p dir="auto">{text}</p>
+                <RelativeTime at={at_ms} className={styles.inline} />
+              </div>
+            ))
+          ) : (
+            <Hint>{t("knowledge.reasons.none")}</Hint>
+          )
+        }
+      </Loaded>
+    </Card>
+  );
+}
+
 /** The cards beside the editor. */
 export function Details(props: DetailsProps) {
   const { draft, language, isReadOnly } = props;
   const { article, edit } = draft;
   const categories = useCategoryOptions();
+  const canReadReasons = useCan("content:write", "reports:read");
 
   async function chooseCategory(choice: string | undefined) {
     const names = categories.map(({ id }) => id);
@@ -131,6 +179,7 @@ export function Details(props: DetailsProps) {
           />
         </Advanced>
       </Card>
+      {canReadReasons && draft.stored.votes.did_not_help > 0 && <Reasons name={draft.name} />}
     </>
   );
 }

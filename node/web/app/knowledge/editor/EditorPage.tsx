@@ -18,6 +18,7 @@ import {
 import { t, language as userLanguage } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import { Banner, Button, EmptyState, IconButton, Menu, MenuItem, MenuTrigger, printPage, toast } from "@/ui";
+import { prefill } from "../prefill";
 import {
   ARTICLES_PATH,
   deleteArticle,
@@ -36,7 +37,7 @@ import { useDraft } from "./useDraft";
 
 const articleKey = (name: string) => ["editable-article", name];
 
-/** The pages `edit?name=NAME` and `new`. The latter accepts `title`, `language`, and `questions` with one per line. */
+/** The pages `edit?name=NAME` and `new`. The latter accepts `title`, `language`, `from`, and `questions` with one per line. */
 export function EditorPage() {
   const { search } = usePageLocation();
   const name = search.get("name") ?? "";
@@ -53,7 +54,7 @@ export function EditorPage() {
     const questions = search.get("questions")?.split("\n");
     const article = {
       title: { [language]: search.get("title") ?? "" },
-      text: { [language]: "" },
+      text: { [language]: search.get("from") === "message" ? prefill.text : "" },
       questions: questions && { [language]: questions },
     };
     return <Editor name="" stored={{ ...UNSAVED, article }} language={language} />;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::http::Extensions;
+use channels::inbound::redaction::SplitRedactor;
 use engine::actors::sink::Sink;
 use engine::feature::{Dependency, EntryType, HistoryType};
 use engine::service::addresses::ChannelDrivers;
@@ -30,6 +31,7 @@ impl Feature for EngagementFeature {
     fn install(&self, extensions: &mut Extensions) {
         extensions.insert(Integrations::default());
         extensions.insert(EntryRedactor(redact::redact_whole));
+        extensions.insert(SplitRedactor(redact::redact_moved_whole));
         extensions.insert(CopyFinder(split::copies_of_file));
     }
 

@@ -120,6 +120,16 @@ async fn redact_moved(
     Ok(())
 }
 
+/// Implements [`channels::inbound::redaction::SplitRedactor`].
+pub(crate) fn redact_moved_whole<'a>(
+    state: &'a AppState,
+    by: &'a Identity,
+    view: &'a ConversationView,
+    seq: Seq,
+) -> BoxFuture<'a, Result<(), Problem>> {
+    Box::pin(redact_moved(state, by, view, seq, None))
+}
+
 /// Implements [`privacy::EntryRedactor`].
 pub(crate) fn redact_whole<'a>(
     state: &'a AppState,

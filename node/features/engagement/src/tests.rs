@@ -2,6 +2,7 @@
 
 mod canned_responses;
 mod sidebar;
+mod split;
 mod surveys;
 mod transcript;
 

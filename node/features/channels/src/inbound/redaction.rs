@@ -2,6 +2,7 @@
 
 use engine::AppState;
 use engine::query::{self, FileState};
+use engine::service::privacy::RedactEntry;
 use engine::service::request_key::RequestKey;
 use protocol::access::Identity;
 use protocol::audio_notes::transcript_of;
@@ -16,6 +17,10 @@ use routing::platform::keys::Slot;
 use runtime::problem::Problem;
 
 use crate::entries_after;
+
+/// Redacts the copies of an entry in other conversations, but not the entry. The feature that makes them installs it.
+#[derive(Clone, Copy)]
+pub struct SplitRedactor(pub RedactEntry);
 
 /// What a redaction removes from an entry.
 #[derive(Clone, Copy)]
@@ -120,8 +125,9 @@ async fn replace(
     state.submit(identity, RequestKey::own(), command).await.map(drop)
 }
 
-/// Destroys the content and the files of the message `seq`, which its author deleted on the service. A message that
-/// kaiwa sent stays on record, and so does everything under a legal hold.
+/// Destroys the content and the files of the message `seq`, which its author deleted on the service. That includes
+/// their copies in split conversations. A message that kaiwa sent stays on record, and so does one with a copy or an
+/// original under a legal hold.
 pub(super) async fn apply_deletion(
     state: &AppState,
     tenant: TenantId,
@@ -133,6 +139,15 @@ pub(super) async fn apply_deletion(
         Err(problem) if problem.code == "legal_hold" => Ok(()),
         result => result,
     }
+}
+
+/// Call this before `target` is replaced, so that a redelivery completes an interrupted deletion.
+async fn redact_splits(state: &AppState, identity: &Identity, target: &Entry) -> Result<(), Problem> {
+    let Some(SplitRedactor(redact)) = state.extensions.get::<SplitRedactor>().copied() else {
+        return Ok(());
+    };
+    let view = state.view(identity.tenant, target.conversation).await?;
+    redact(state, identity, &view, target.seq).await
 }
 
 async fn delete(state: &AppState, identity: &Identity, conversation: ConversationId, seq: Seq) -> Result<(), Problem> {
@@ -149,6 +164,9 @@ async fn delete(state: &AppState, identity: &Identity, conversation: Conversatio
             .filter(|kind| !matches!(kind, RedactedKind::ChannelEvent { event: cleared, .. } if cleared == event)),
         _ => return Ok(()),
     };
+    if kind.is_some() {
+        redact_splits(state, identity, &target).await?;
+    }
     redact_copies(state, identity, &target, Removal::Whole).await?;
     if let Some(kind) = kind {
         replace(state, identity, &target, slot, kind).await?;
@@ -166,6 +184,7 @@ async fn delete(state: &AppState, identity: &Identity, conversation: Conversatio
             EntryKind::File {
                 file, author, private, ..
             } if files.contains(file) => {
+                redact_splits(state, identity, &entry).await?;
                 if let Some(FileState::Whole(head)) = state.query(tenant, query::File(*file)).await? {
                     files::routes::delete_file(state, identity, &head).await?;
                 }

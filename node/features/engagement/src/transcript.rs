@@ -355,25 +355,23 @@ async fn email_transcript(
         reply_window_ms: REPLY_WINDOW_MS,
         pace_ms: 0,
     };
-    let receipt = state.submit(&identity, key, command).await?;
-    Box::pin(note_email(&state, tenant, conversation, &receipt)).await;
-    Ok(receipt)
+    let command = Box::pin(with_entry(&state, tenant, (conversation, start.conversation), command)).await?;
+    state.submit(&identity, key, command).await
 }
 
-/// Adds a [`TranscriptEmailed`] entry. An archived conversation cannot take one, which must not fail a request whose
-/// email is already on its way.
-async fn note_email(state: &AppState, tenant: TenantId, conversation: ConversationId, sent: &ReceiptBody) {
-    let Some(other) = sent.conversation.filter(|_| !sent.repeated) else {
-        return;
-    };
-    let (records, mut transaction) = (state.records(tenant), Transaction::default());
-    transaction.add_entry(conversation, &TranscriptEmailed { other });
-    let outcome = match records.prepare(transaction).await {
-        Ok(command) => (state.backend.command(tenant, None, command).await.map(drop)).map_err(Problem::from),
-        Err(problem) => Err(problem),
-    };
-    if let Err(problem) = outcome {
-        tracing::info!(%tenant, %conversation, code = %problem.code, "an emailed transcript was not noted in its source");
+/// Makes `command`, which starts the email `other`, also add a [`TranscriptEmailed`] entry to `source`.
+async fn with_entry(
+    state: &AppState,
+    tenant: TenantId,
+    (source, other): (ConversationId, ConversationId),
+    command: Command,
+) -> Result<Command, Problem> {
+    let mut transaction = Transaction::with_command(command.clone());
+    transaction.add_entry(source, &TranscriptEmailed { other });
+    match state.records(tenant).prepare(transaction).await {
+        // Log version 1 has no entries of features.
+        Err(problem) if problem.code == "feature_not_enabled" => Ok(command),
+        result => result,
     }
 }
 

@@ -138,3 +138,25 @@ async fn an_emailed_transcript_is_an_entry_of_its_chat_and_not_in_lists() {
     assert_eq!(history.as_array().unwrap().len(), 1);
     assert_eq!(history[0]["first_question"], "Where is my parcel?");
 }
+
+#[tokio::test]
+async fn one_command_emails_an_archived_transcript_and_adds_its_entry() {
+    let rig = crate::tests::rig().await;
+    let mailbox =
+        json!({"channel": "email", "email": {"address": "support@shop.example", "smtp": "smtp://127.0.0.1:9"}});
+    rig.resource("channel", "mail", mailbox).await.ok();
+    let id = rig.assigned_conversation().await.0;
+    let (path, sue) = (format!("/v1/conversations/{id}"), testing::supervisor());
+    rig.post(&format!("{path}/close"), &customer("ann"), json!({}))
+        .await
+        .ok();
+    rig.archive_now().await;
+    let to = json!({"address": "copy@example.org"});
+    let sent = rig.post(&format!("{path}/transcript"), &sue, to).await.ok();
+
+    let page = rig.get(&format!("{path}/entries"), &sue).await.ok();
+    let noted = page["entries"].as_array().unwrap().last().unwrap();
+    assert_eq!(noted["content"]["other"], sent["conversation"]);
+    // Each command of a test node has a time of its own.
+    assert_eq!(noted["at_ms"], sent["at_ms"]);
+}

@@ -102,8 +102,9 @@ impl Translator<'_> {
     }
 
     fn translate(&mut self, text: &str) -> Option<String> {
-        if let Some(known) = self.whole(text) {
-            return Some(known);
+        let known = self.whole(text);
+        if known.is_some() || self.steps == 0 {
+            return known;
         }
         // The server appends a hint, a cause or a status code to a sentence.
         for (index, _) in text.match_indices([':', ';']) {
@@ -114,9 +115,20 @@ impl Translator<'_> {
                 return Some(self.format("join", &[("first", first.as_str()), ("second", second.as_str())]));
             }
         }
-        let (main, detail) = text.strip_suffix(')')?.rsplit_once(" (")?;
-        let lead = self.translate(main)?;
-        Some(self.format("aside", &[("text", lead.as_str()), ("detail", detail)]))
+        if let Some((main, detail)) = text.strip_suffix(')').and_then(|text| text.rsplit_once(" ("))
+            && let Some(lead) = self.translate(main)
+        {
+            return Some(self.format("aside", &[("text", lead.as_str()), ("detail", detail)]));
+        }
+        // What remains is a known sentence after a field's name or a provider's own words.
+        let index = [": ", "; "].into_iter().filter_map(|end| text.find(end)).min()?;
+        let (words, (prefix, rest)) = (&text[..index], text.split_at(index + 2));
+        let tail = self.translate(rest)?;
+        if !words.contains(' ') {
+            return Some(format!("{prefix}{tail}"));
+        }
+        let first = self.format("verbatim", &[("text", words)]);
+        Some(self.format("join", &[("first", first.as_str()), ("second", tail.as_str())]))
     }
 
     fn whole(&mut self, text: &str) -> Option<String> {

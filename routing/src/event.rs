@@ -1049,7 +1049,7 @@ impl ConversationView {
     /// Returns the data for evaluating conditions. The caller adds a message, an event and business hours.
     pub fn facts(&self) -> crate::conditions::Facts<'_> {
         crate::conditions::Facts {
-            channel: Some(&self.channel),
+            channel: Some(self.reported_channel()),
             customer: Some(&self.customer),
             queue: self.queue,
             priority: Some(self.priority),
@@ -1062,6 +1062,15 @@ impl ConversationView {
             rating: self.rating,
             sla: self.sla.as_ref().and_then(|sla| sla.condition_value()),
             ..crate::conditions::Facts::default()
+        }
+    }
+
+    /// Returns the channel for conditions and reports. That of a logged ticket can be
+    /// [its kind](crate::conversation::channels::LOGGED_AS).
+    pub fn reported_channel(&self) -> &Channel {
+        match crate::conversation::channels::logged_channel(&self.channel, &self.attributes) {
+            Some(kind) => kind,
+            None => &self.channel,
         }
     }
 

@@ -1,7 +1,7 @@
 //! Types for asynchronous channels such as email and SMS: addresses, provider message IDs and delivery status.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use serde::{Deserialize, Serialize};
 
@@ -36,6 +36,21 @@ pub const IN_REPLY_TO: &str = "staff.in_reply_to";
 /// The read-only attribute of a conversation that staff logged or split off, until staff or the customer send a message
 /// in it. The customer cannot see such a conversation, and is sent nothing about it.
 pub const INTERNAL: &str = "staff.internal_ticket";
+
+/// The conversation attribute that holds the kind of a ticket that staff logged: `phone` or `task`.
+pub const LOGGED_AS: &str = "staff.logged_as";
+
+/// Returns the kind of a logged ticket if it replaces `channel`, which says only how a reply would be sent. A task for
+/// a customer with an address continues as an ordinary email or SMS conversation, so it keeps its channel.
+pub(crate) fn logged_channel(channel: &Channel, attributes: &BTreeMap<String, Value>) -> Option<&'static Arc<Channel>> {
+    static PHONE: LazyLock<Arc<Channel>> = LazyLock::new(|| Arc::new(Channel("phone".to_owned())));
+    static TASK: LazyLock<Arc<Channel>> = LazyLock::new(|| Arc::new(Channel("task".to_owned())));
+    match attributes.get(LOGGED_AS)? {
+        Value::Text(kind) if *kind == PHONE.0 => Some(&*PHONE),
+        Value::Text(kind) if *kind == TASK.0 && channel.0 == "web_chat" => Some(&*TASK),
+        _ => None,
+    }
+}
 
 /// The conversation attribute that holds the name of the outbound campaign that started the conversation.
 pub const CAMPAIGN: &str = "staff.campaign";

@@ -265,10 +265,10 @@ impl ReportFold<'_> {
         agent: Option<AgentId>,
         add: impl Fn(&mut Metrics),
     ) {
-        let (queue, channel) = (row.queue, row.channel.clone());
+        let (queue, channel) = (row.queue, row.reported_channel().clone());
         self.book(quarter_ms, Subject::Queue { queue, channel }, &add);
         if let Some(agent) = agent {
-            let channel = row.channel.clone();
+            let channel = row.reported_channel().clone();
             self.book(quarter_ms, Subject::Agent { agent, channel }, &add);
         }
     }

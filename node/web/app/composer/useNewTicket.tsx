@@ -6,12 +6,13 @@ import { useContact } from "@/contacts/queries";
 import { NewContactButton } from "@/conversation/dialogs/NewContactButton";
 import { useSubmission } from "@/conversation/dialogs/useSubmission";
 import { useChannelAccounts } from "@/conversation/queries";
-import { api, errorMessage, refreshLists, storageKey, unwrap } from "@/data";
+import { api, errorMessage, getSession, refreshLists, storageKey, unwrap, updateConversation } from "@/data";
 import { t } from "@/i18n";
 import { followLink } from "@/navigation/links";
-import { Banner, Checkbox, channelLabel, TextField } from "@/ui";
+import { Banner, Checkbox, channelLabel, TextField, toast } from "@/ui";
+import { type TicketChoices, TicketProperties } from "./TicketProperties";
 
-interface Fields {
+interface Fields extends TicketChoices {
   customer?: string;
   subject: string;
   note: string;
@@ -21,6 +22,18 @@ interface Fields {
 }
 
 const newKey = () => `${randomId()}-1`;
+
+/** Gives a new ticket, which starts with its author, to `assignee`. Returns whether it changed hands. */
+async function handOver(id: string, assignee: TicketChoices["assignee"]): Promise<boolean> {
+  if (assignee === undefined || assignee === getSession().agent) return false;
+  try {
+    await updateConversation(id, { assignee });
+    return true;
+  } catch (error) {
+    toast.error(t("conversation.ticket.notAssigned"), { description: errorMessage(error) });
+    return false;
+  }
+}
 
 /** Returns the form of a ticket that begins with a note, optionally for a given `customer` ID. Unsent input is kept. */
 export function useNewTicket(customer: string | undefined, onCreated: () => void) {
@@ -51,6 +64,9 @@ export function useNewTicket(customer: string | undefined, onCreated: () => void
       ...(!account && !usesWidget && { channel: kind, to: { external: true } }),
       attributes: { logged_as: kind, ...(subject ? { subject } : {}) },
       note: { text: fields.note.trim() },
+      queues: fields.queue ? [fields.queue] : undefined,
+      priority: fields.priority,
+      tags: fields.tags,
     };
     const headers = { "Idempotency-Key": fields.idempotencyKey };
     const { id, conversation } = await unwrap(api.POST("/v1/conversations", { body, headers })).catch((error) => {
@@ -59,8 +75,14 @@ export function useNewTicket(customer: string | undefined, onCreated: () => void
       throw new ApiError({ code: "already_sent" });
     });
     writeStored(key, null);
+    const number = conversation?.number ?? id;
+    const isGivenAway = await handOver(id, fields.assignee);
     refreshLists();
-    followLink(`/conversations/${conversation?.number ?? id}`);
+    const { inbox, permissions } = getSession();
+    // A restricted agent cannot open a colleague's conversation.
+    if (isGivenAway && !inbox?.shared_queues && !permissions.includes("conversations:read"))
+      toast(t("conversation.ticket.assigned", { number }));
+    else followLink(`/conversations/${number}`);
   }
   const submission = useSubmission(create, onCreated);
 
@@ -79,7 +101,7 @@ export function useNewTicket(customer: string | undefined, onCreated: () => void
       <TextField
         isRequired
         multiline
-        rows={6}
+        rows={4}
         label={t("conversation.ticket.note")}
         placeholder={t("conversation.ticket.placeholder")}
         description={
@@ -96,6 +118,7 @@ export function useNewTicket(customer: string | undefined, onCreated: () => void
       <Checkbox isSelected={fields.isCall ?? false} onChange={(isCall) => change({ isCall })}>
         {t("conversation.ticket.isCall")}
       </Checkbox>
+      <TicketProperties value={fields} onChange={change} />
       {submission.error && <Banner tone="danger">{errorMessage(submission.error)}</Banner>}
     </>
   );

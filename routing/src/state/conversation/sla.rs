@@ -119,7 +119,8 @@ fn update(d: &mut Draft<'_>, id: ConversationId, needs_policy: bool) -> Result<(
     let mut policy = None;
     if needs_policy && !slas.policies.is_empty() {
         let view = row.view();
-        let facts = view.facts();
+        let mut facts = view.facts();
+        facts.channel = Some(&**row.reported_channel());
         policy = slas.policies.iter().find(|policy| policy.conditions.matches(&facts));
     }
     let merge = d.changes.merge.as_ref().filter(|(target, _)| *target == id);

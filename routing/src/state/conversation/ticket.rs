@@ -73,6 +73,7 @@ fn open(d: &mut Draft<'_>, ticket: &NewTicket) -> Result<Receipt, Rejection> {
     if let Some(to) = &ticket.to {
         row.update_delivery(|delivery| (delivery.reach, delivery.last_message_ms) = (Some(to.clone()), d.at_ms));
     }
+    row.extension_mut().is_logged = matches!(ticket.origin, TicketOrigin::Note(_));
     d.put_conversation(row);
     start::distrust_inferred(d, &who)?;
     if !ticket.tags.is_empty() {

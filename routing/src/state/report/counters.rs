@@ -62,7 +62,7 @@ impl ReportFold<'_> {
         let quarter_ms = quarter_hour_of(row.started_at_ms);
         // Each subject comes with that of its retractions.
         let subjects = |Credit { agent, queue }| {
-            let channel = || row.channel.clone();
+            let channel = || row.reported_channel().clone();
             let of_queue = (
                 Subject::Queue {
                     queue,
@@ -217,11 +217,11 @@ impl ReportFold<'_> {
         let (at_ms, agent) = (self.at_ms, credited_agent(row));
         self.book_work(row, agent, |metrics| add_closure(metrics, row, at_ms));
         if row.resolved && !row.triage().has_resolution_mark {
-            let (queue, channel) = (row.queue, row.channel.clone());
+            let (queue, channel) = (row.queue, row.reported_channel().clone());
             self.mark(row, Mark::Resolved(Resolution { queue, channel, agent }));
         }
         if outcome == CloseOutcome::SilentAbandoned {
-            let (queue, channel) = (row.queue, row.channel.clone());
+            let (queue, channel) = (row.queue, row.reported_channel().clone());
             let quarter_ms = quarter_hour_of(row.since_ms);
             self.book(quarter_ms, Subject::Queue { queue, channel }, |metrics| {
                 metrics.visits.silent_abandoned += 1;

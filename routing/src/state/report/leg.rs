@@ -202,7 +202,7 @@ impl ReportFold<'_> {
                 metrics.handle_times.record(leg.all_ms());
             }
         };
-        let channel = row.channel.clone();
+        let channel = row.reported_channel().clone();
         match is_bot {
             true => self.book(quarter_hour_of(self.at_ms), Subject::Agent { agent, channel }, handling),
             false => self.book_work(row, Some(agent), handling),

@@ -54,7 +54,7 @@ pub(crate) fn measure_past(stored: &TenantRows, rows: &mut [(Conversation, Optio
 
 impl ReportFold<'_> {
     fn past_wait(&mut self, row: &Conversation, first_reply_at_ms: Option<Millis>) -> FirstWait {
-        let (queue, channel, started_at_ms) = (row.queue, &row.channel, row.started_at_ms);
+        let (queue, channel, started_at_ms) = (row.queue, row.reported_channel(), row.started_at_ms);
         let (mut answered, mut replied) = (Metrics::default(), Metrics::default());
         let mut wait = FirstWait {
             waited_ms: 0,

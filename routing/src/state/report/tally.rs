@@ -151,7 +151,10 @@ fn add_first_reply(share: &mut Metrics, reply_ms: u64) {
 }
 
 fn share_differs(a: &Conversation, b: &Conversation) -> bool {
-    a.features().tags != b.features().tags || a.queue != b.queue || a.channel != b.channel || share(a) != share(b)
+    a.features().tags != b.features().tags
+        || a.queue != b.queue
+        || a.reported_channel() != b.reported_channel()
+        || share(a) != share(b)
 }
 
 /// Returns whether a change to a conversation affects the tag report or the intraday report.
@@ -197,7 +200,7 @@ impl ReportFold<'_> {
             let subject = Subject::Tag {
                 tag: tag.clone(),
                 queue: row.queue,
-                channel: row.channel.clone(),
+                channel: row.reported_channel().clone(),
                 retracted,
             };
             self.book(quarter_hour_of(row.started_at_ms), subject, |sum| sum.add(&share));

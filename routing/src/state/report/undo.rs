@@ -109,7 +109,7 @@ impl ReportFold<'_> {
         agent: Option<AgentId>,
         counted: &Metrics,
     ) {
-        let (quarter_ms, channel) = (quarter_hour_of(at_ms), row.channel.clone());
+        let (quarter_ms, channel) = (quarter_hour_of(at_ms), row.reported_channel().clone());
         let of_agent = agent.map(|agent| Subject::Agent {
             agent,
             channel: channel.clone(),

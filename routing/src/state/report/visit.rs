@@ -13,7 +13,7 @@ impl ReportFold<'_> {
     pub(super) fn visit(&mut self, before: Option<&Conversation>, after: Option<&mut Conversation>, is_undo: bool) {
         let Some(after) = after else { return };
         if self.outcome(after) == Some(CloseOutcome::Offline) {
-            let (queue, channel) = (after.queue, after.channel.clone());
+            let (queue, channel) = (after.queue, after.reported_channel().clone());
             let subject = Subject::Queue { queue, channel };
             self.book(quarter_hour_of(after.since_ms), subject, |row| row.visits.offline += 1);
         }

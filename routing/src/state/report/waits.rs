@@ -228,7 +228,7 @@ enum RowScope {
 
 impl RowScope {
     fn key(self, row: &Conversation, at_ms: Millis) -> RowKey {
-        let (quarter_ms, channel) = (quarter_hour_of(at_ms), row.channel.clone());
+        let (quarter_ms, channel) = (quarter_hour_of(at_ms), row.reported_channel().clone());
         let subject = match self {
             Self::Queue(queue) => Subject::Visits { queue, channel },
             Self::Customers => Subject::Customers { channel },
@@ -431,7 +431,7 @@ impl ReportFold<'_> {
                         waited_ms,
                     });
                 }
-                let channel = row.channel.clone();
+                let channel = row.reported_channel().clone();
                 self.book(
                     quarter_hour_of(self.at_ms),
                     Subject::Agent { agent, channel },
@@ -439,7 +439,7 @@ impl ReportFold<'_> {
                 );
             }
             if let Some(estimate) = row.notes.explanation.as_ref().and_then(|why| why.estimate) {
-                let channel = row.channel.clone();
+                let channel = row.reported_channel().clone();
                 self.book(
                     quarter_hour_of(wait.began_ms),
                     Subject::Queue { queue, channel },
@@ -508,7 +508,7 @@ impl ReportFold<'_> {
         };
         self.book_wait(of, row, self.at_ms, add);
         if let Some(agent) = agent {
-            let channel = row.channel.clone();
+            let channel = row.reported_channel().clone();
             self.book(quarter_hour_of(self.at_ms), Subject::Agent { agent, channel }, add);
         }
     }

@@ -454,6 +454,15 @@ impl Conversation {
         })
     }
 
+    /// Returns the channel for SLA policies and reports. Under log version 1, which has no logged tickets, the attribute
+    /// with a ticket's kind was an ordinary one.
+    pub(crate) fn reported_channel(&self) -> &Arc<Channel> {
+        if !self.extension().is_logged {
+            return &self.channel;
+        }
+        crate::conversation::channels::logged_channel(&self.channel, &self.attributes).unwrap_or(&self.channel)
+    }
+
     pub(crate) fn view(&self) -> ConversationView {
         ConversationView {
             conversation: self.id,

@@ -149,10 +149,10 @@ impl Tenant {
     fn check_sla(&self, row: &Conversation) -> Result<(), Violation> {
         let (id, slas) = (row.id, &self.stored.slas);
         if row.open() && slas.review.is_none() {
-            let expected = slas
-                .policies
-                .iter()
-                .find(|policy| policy.conditions.matches(&row.view().facts()));
+            let view = row.view();
+            let mut facts = view.facts();
+            facts.channel = Some(&**row.reported_channel());
+            let expected = slas.policies.iter().find(|policy| policy.conditions.matches(&facts));
             let actual = row.sla().filter(|sla| sla.has_policy).map(|sla| &sla.policy);
             holds('H', actual == expected.map(|policy| &policy.name), || {
                 format!("{id} has the SLA policy {actual:?}, expected {expected:?}")

@@ -225,7 +225,7 @@ impl FactsBuilder {
             _ => None,
         };
         Ok(Some(Facts {
-            channel: view.channel.0.clone(),
+            channel: view.reported_channel().0.clone(),
             queue: view.queue,
             team: view.team.clone(),
             sla_policy: view.sla.as_ref().map(|sla| sla.reported_policy().to_owned()),

@@ -118,7 +118,7 @@ impl ConversationFacts {
         Ok(ConversationFact {
             id: view.conversation,
             contact: contacts.number(&contacts.primary(&view.customer).map_err(internal)?),
-            channel: view.channel,
+            channel: view.reported_channel().clone(),
             phase: view.phase,
             priority: view.priority,
             first_queue: view.entered,

@@ -142,7 +142,7 @@ impl Replica<'_> {
                 .or(summary.preview.map(|preview| preview.text)),
             contact_name: summary.contact_name,
             status: view.status,
-            channel: view.channel.0.clone(),
+            channel: view.reported_channel().0.clone(),
             queue: view.queue,
             assignee: view.assignee,
             started_at_ms: view.started_at_ms,

@@ -85,7 +85,7 @@ table! {
         SUBJECT = channels::SUBJECT, ANYONE, HIDDEN, "The subject of the conversation and of its emails.";
         INTERNAL = channels::INTERNAL, OWNER_ONLY, HIDDEN,
             "Present while a ticket that staff logged or split off is hidden from the customer.";
-        LOGGED_AS = "staff.logged_as", TRUSTED, HIDDEN, "The kind of a ticket that staff logged: `phone` or `task`.";
+        LOGGED_AS = channels::LOGGED_AS, TRUSTED, HIDDEN, "The kind of a ticket that staff logged: `phone` or `task`.";
         RENAMED_CLAIMS = "token.claim_", &[Token], SHOWN, "A signed token's claim whose own name is reserved.";
     }
     "Contacts" {

@@ -204,6 +204,49 @@ async fn a_ticket_is_hidden_from_its_customer_until_staff_reply() {
 }
 
 #[tokio::test]
+async fn slas_and_reports_count_a_logged_ticket_as_its_kind() {
+    let rig = rig().await;
+    add_mailbox(&rig).await;
+    let url = format!("/v1/admin/tenants/{OWN_TENANT}/policy");
+    let mut policy = rig.admin("GET", &url, None).await.ok()["policy"].take();
+    let slas = ["web_chat", "email", "phone", "task"].map(|channel| {
+        let conditions = json!({"all": [{"field": "channel", "operator": "is", "values": [channel]}]});
+        json!({"name": channel, "resolution_ms": HOUR_MS, "conditions": conditions})
+    });
+    policy["slas"] = json!(slas);
+    rig.admin("PUT", &format!("{url}?force=true"), Some(policy)).await.ok();
+    let sla_of = async |id: &str| {
+        let view = rig.state.view(OWN_TENANT, id.parse().unwrap()).await.unwrap();
+        view.sla.as_ref().unwrap().policy.clone()
+    };
+    let (call, task) = (json!({"logged_as": "phone"}), json!({"logged_as": "task"}));
+    let to = json!({"address": "eve@example.org"});
+    for (request, expected) in [
+        (json!({"customer": "ann", "attributes": call}), "phone"),
+        (json!({"customer": "ann", "attributes": task}), "task"),
+        (json!({"channel": "email", "to": to, "attributes": call}), "phone"),
+    ] {
+        assert_eq!(sla_of(&log_ticket(&rig, request).await).await, expected);
+    }
+    let (from_ms, until_ms) = (now_ms() - HOUR_MS, now_ms() + HOUR_MS);
+    let url = format!("/v1/reports?from_ms={from_ms}&until_ms={until_ms}&by=channel");
+    let report = rig.get(&url, &supervisor()).await.ok();
+    let has = |name: &str| {
+        report["rows"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .any(|row| row["channel"] == name)
+    };
+    assert_eq!(["phone", "task", "email"].map(has), [true, true, false], "{report}");
+
+    // Version 1.0 allowed an attribute of this name on any conversation.
+    let chat = json!({"customer": "bob", "attributes": call});
+    let started = rig.post("/v1/conversations", &supervisor(), chat).await.ok();
+    assert_eq!(sla_of(started["id"].as_str().unwrap()).await, "web_chat");
+}
+
+#[tokio::test]
 async fn a_split_copies_the_message_and_its_files_and_redaction_and_erasure_reach_both() {
     let (rig, ann, aiko, sue) = (rig().await, customer("ann"), agent("aiko"), supervisor());
     let (id, _) = rig.assigned_conversation().await;

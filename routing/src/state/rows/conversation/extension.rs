@@ -30,6 +30,8 @@ pub(crate) struct Extension {
     /// `None` unless an author has ever edited an entry. It lists each edited entry with the record of its last edit, but
     /// only since the conversation was last restored and the entry last redacted.
     pub edits: Option<Vec<(Seq, Seq)>>,
+    /// Whether staff started the conversation with a note.
+    pub is_logged: bool,
 }
 
 impl_shared_default!(Extension);

@@ -117,10 +117,14 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Inte
     Ok(Arc::new(system))
 }
 
+const EMAIL_CHANNELS: &[&str] = &["email", "mail"];
+const PHONE_CHANNELS: &[&str] = &["sms", "whatsapp", "voice"];
+
 /// Builds the `customer` variable that an integration's expressions can read. Also returns whether the email address or
 /// phone number in it is unverified.
 ///
-/// Attributes from tokens and staff take precedence, then the stored contact, then values that the customer entered.
+/// Attributes from tokens and staff take precedence, then the stored contact, then values that the customer entered,
+/// and last the contact's unverified details from elsewhere.
 /// Customer-entered values are unverified, because a customer can enter another person's address.
 pub(crate) async fn customer(
     state: &AppState,
@@ -155,20 +159,25 @@ pub(crate) async fn customer(
         let sure = trusted.get(name).copied().or(known).map(plain);
         sure.or(address.map(|address| json!(address)))
     };
-    let word = |name: &str| attributes.get(name).map(|value| plain(value));
-    let sure = [
-        of("email", &["email", "mail"]),
-        of("phone", &["sms", "whatsapp", "voice"]),
-    ];
-    let [email, phone] = sure;
+    // A conversation that staff logged, or gave to another customer, has no address of its own.
+    let unverified = addresses_where(false);
+    let word = |name: &str, channels: &[&str]| {
+        let own = attributes.get(name).map(|value| plain(value));
+        let provided = found.as_ref().and_then(|known| known.provided.get(name));
+        let added = channels.iter().find_map(|channel| unverified.get(channel));
+        own.or(added.map(|address| json!(address)))
+            .or(provided.map(|detail| json!(detail.value)))
+    };
+    let (email, phone) = (of("email", EMAIL_CHANNELS), of("phone", PHONE_CHANNELS));
+    let (email_word, phone_word) = (word("email", EMAIL_CHANNELS), word("phone", PHONE_CHANNELS));
     // A verified phone number does not verify an email address that the customer entered, or vice versa.
-    let is_their_word = (email.is_none() && word("email").is_some()) || (phone.is_none() && word("phone").is_some());
-    let or_word = |sure: Option<Value>, name: &str| sure.or_else(|| word(name)).unwrap_or_else(|| json!(""));
+    let is_their_word = (email.is_none() && email_word.is_some()) || (phone.is_none() && phone_word.is_some());
+    let or_empty = |value: Option<Value>| value.unwrap_or_else(|| json!(""));
     let customer = json!({
         "id": view.customer.0,
-        "name": or_word(of("name", &[]), "name"),
-        "email": or_word(email, "email"),
-        "phone": or_word(phone, "phone"),
+        "name": or_empty(of("name", &[]).or(word("name", &[]))),
+        "email": or_empty(email.or(email_word)),
+        "phone": or_empty(phone.or(phone_word)),
         "fields": fields.iter().map(|(name, value)| ((*name).clone(), plain(value))).collect::<BTreeMap<_, _>>(),
         "addresses": addresses,
     });

@@ -68,6 +68,23 @@ async fn shop() -> (String, Seen) {
 }
 
 #[tokio::test]
+async fn a_lookup_falls_back_to_the_contacts_unverified_address() {
+    let (rig, aiko) = (crate::tests::rig().await, agent("aiko"));
+    let (address, _) = shop().await;
+    let cards = "answer.orders.map(o, {'title': customer.email, 'text': o.state})";
+    let (url, body) = (format!("'{address}/orders'"), "{'customer': customer.id}");
+    let system = json!({"lookup": {"url": url, "body": body, "encoding": "query", "cards": cards}});
+    rig.resource("integration", "shop", system).await.ok();
+    let (id, _) = rig.assigned_conversation().await;
+    let added = json!({"add_addresses": [{"channel": "email", "address": "ann@example.org"}]});
+    rig.call("PATCH", "/v1/contacts/ann", &aiko, added).await.ok();
+    let path = format!("/v1/conversations/{id}/integration?name=shop");
+    let shown = rig.get(&path, &aiko).await.ok();
+    assert_eq!(shown["cards"][0]["title"], "ann@example.org");
+    assert_eq!(shown["unconfirmed"], true);
+}
+
+#[tokio::test]
 async fn integration_returns_cards_and_accepts_notes() {
     let rig = crate::tests::rig().await;
     let (address, seen) = shop().await;

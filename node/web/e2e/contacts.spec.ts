@@ -45,7 +45,13 @@ test("task 24: an agent looks up, edits and creates a contact", async ({ workspa
   await expect(card(page).getByRole("img", { name: "Verified: Authenticated" })).toBeVisible();
   await expect(timeline(page)).toHaveText([/Cracked teapot.*two pieces/]);
   await button(page, "More actions").click();
-  await expect(page.getByRole("menuitem")).toHaveText(["Print"]);
+  await expect(page.getByRole("menuitem")).toHaveText([
+    /^Merge/,
+    "Print",
+    /^Export.*Ask a supervisor/,
+    /^Block/,
+    /^Erase.*Ask a supervisor/,
+  ]);
   await page.keyboard.press("Escape");
   await checkScreen(page, "contact");
 

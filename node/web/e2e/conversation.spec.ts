@@ -102,7 +102,7 @@ test("edit the subject, and undo resolving, pending and spam", async ({ workspac
         .click()
         .then(() => ui.submit("Resolve")),
     Pending: () => ui.act("Mark as pending"),
-    Spam: () => ui.act("Mark as spam"),
+    Spam: () => ui.act(/^Mark as spam$/),
   };
   for (const [status, step] of Object.entries(steps)) {
     await step();

@@ -36,7 +36,7 @@ test("a star lists a conversation, and a key undoes marking it as spam", async (
   await expect(ui.rows).toHaveText([/Invoice/]);
   await expect(ui.rows.getByRole("img", { name: "Starred" })).toBeVisible();
   await checkScreen(ui.page, "starred", { sizes: [DESKTOP] });
-  await ui.act("Mark as spam");
+  await ui.act(/^Mark as spam$/);
   await expect(ui.log).toContainText("Closed as spam");
   await expect(ui.rows).toHaveCount(0);
   await expect(ui.page.getByRole("button", { name: "Undo", exact: true })).toBeVisible();

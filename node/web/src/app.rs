@@ -16,9 +16,10 @@ use crate::translations;
 include!(concat!(env!("OUT_DIR"), "/bundle.rs"));
 
 /// The first path segments of the application's routes. They are listed so that other paths stay 404.
-const SECTIONS: [&str; 16] = [
+const SECTIONS: [&str; 17] = [
     "account",
     "automation",
+    "blocked-contacts",
     "companies",
     "contacts",
     "conversations",

@@ -1,12 +1,16 @@
 //! Routes that block and unblock a contact by managing its entries in the block list.
 
+use std::collections::BTreeSet;
+
 use axum::Json;
 use axum::extract::State;
 use engine::executor::list_resources;
 use engine::http::caller::Staff;
 use engine::http::input::{JsonBody, PathParams};
 use engine::query::customers::Profile;
+use engine::query::{self, FoundContacts, PageInfo};
 use engine::service::request_key::RequestKey;
+use engine::service::scope;
 use engine::{AppState, Reply, routes};
 use policy::resources::{Blocklist, BlocklistEntry, Resource, id_of};
 use protocol::access::{Identity, Permission};
@@ -65,6 +69,52 @@ async fn read(state: &AppState, by: &Identity, contact: &Profile) -> Result<(Con
         blocked_addresses: addresses.cloned().collect(),
     };
     Ok((status, own))
+}
+
+/// Returns the blocked contacts that the caller may see, in the order of their blocked IDs and after the ID `cursor`.
+pub(crate) async fn blocked_contacts(
+    state: &AppState,
+    by: &Identity,
+    cursor: Option<String>,
+    limit: usize,
+) -> Result<FoundContacts, Problem> {
+    let (mut ids, now_ms) = (BTreeSet::<String>::new(), now_ms());
+    for stored in list_resources(&*state.backend, by.tenant, BlocklistEntry::KIND).await? {
+        let Some(body) = stored.body else { continue };
+        let entry: BlocklistEntry = serde_json::from_str(&body).map_err(|_| Problem::internal())?;
+        if entry.expires_at_ms.is_none_or(|until_ms| now_ms < until_ms) {
+            ids.extend(entry.contact);
+        }
+    }
+    let scope = scope::contact_scope(&*state.backend, by).await?;
+    let (mut found, mut next) = (Vec::new(), None);
+    for id in &ids {
+        if cursor.as_ref().is_some_and(|after| id <= after) {
+            continue;
+        }
+        let customer = CustomerId(id.clone());
+        let contact = match scope.clone() {
+            Some(scope) => {
+                state
+                    .query(by.tenant, query::ContactInScope { customer, scope })
+                    .await?
+            }
+            None => state.query(by.tenant, query::Contact(customer)).await?,
+        };
+        // A merged contact can have several blocked IDs. It is listed under the first.
+        let is_first = |contact: &Profile| !contact.ids().any(|own| own.0 < *id && ids.contains(&own.0));
+        found.extend(contact.filter(|contact| is_first(contact) && !contact.customer.is_company()));
+        if found.len() == limit {
+            next = Some(id.clone());
+            break;
+        }
+    }
+    let page = PageInfo {
+        next,
+        total: found.len() as u64,
+        incomplete: false,
+    };
+    Ok(FoundContacts { found, page })
 }
 
 /// Returns the change that adds `entry` to the block list under a random name.

@@ -28,7 +28,7 @@ use utoipa_axum::router::OpenApiRouter;
 
 use crate::contact_input::{EMAIL, PHONE_CHANNELS};
 use crate::conversation_list::search_text;
-use crate::customers::{ContactValidator, selection};
+use crate::customers::{ContactValidator, TAGS, selection};
 
 /// The columns before those that hold one field each.
 const COLUMNS: [&str; 7] = [
@@ -87,6 +87,10 @@ pub async fn export(
     };
     let mut fields = [JOB_TITLE, LOCATION, NOTES].map(str::to_owned).to_vec();
     fields.extend(ContactValidator::of(&state, identity.tenant).await?.custom_fields());
+    // Last, so that the columns of version 1.0 keep their positions.
+    if fields.iter().all(|name| name != TAGS) {
+        fields.push(TAGS.to_owned());
+    }
     let mut start = "\u{feff}".as_bytes().to_vec();
     start.extend(encode(
         [[COLUMNS.map(str::to_owned).to_vec(), fields.clone()].concat()],

@@ -33,12 +33,17 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 
+use crate::contact_blocking::blocked_contacts;
 use crate::contact_corrections::correct_chats;
 use crate::contact_input::{conflict, new_record_number};
 use crate::conversation_list::{field_filter, search_text, with_summary};
 
 /// The length of a transcript's beginning in which to look for the customer's first message.
 const OPENING_ENTRIES: usize = 16;
+
+/// The text field with a contact's tags, separated by commas. It is not in `BUILT_IN_FIELDS`, which replaying an import
+/// depends on.
+pub(super) const TAGS: &str = "tags";
 
 /// Returns the routes that manage contacts.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -141,6 +146,10 @@ pub struct Contact {
     pub addresses: Vec<ContactAddress>,
     /// The time of the last update to the contact, in Unix milliseconds. `null` if it has never been updated.
     pub changed_at_ms: Option<u64>,
+    /// Present and `true` if the contact is blocked. Only `GET /v1/contacts/{customer}` sets it, and it can be a few
+    /// seconds old.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub blocked: bool,
 }
 
 /// A page of contacts.
@@ -170,6 +179,8 @@ pub struct ContactListParams {
     pub field: Option<String>,
     /// The ID of the company whose contacts to list.
     pub company: Option<String>,
+    /// If `true`, returns the blocked contacts. Other filters are ignored, and `total` counts only the returned page.
+    pub blocked: Option<bool>,
     /// The order if there is no `text`. The default is arbitrary, but stable while contacts change.
     #[param(inline)]
     pub sort: Option<ContactSort>,
@@ -188,8 +199,9 @@ pub struct ContactListParams {
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ContactUpdateRequest {
-    /// The fields to set, keyed by name. `name`, `job_title`, `location`, `notes` and `company_id` are built in. Others
-    /// must be defined by a `customer_field` resource. A `null` value clears the field, and omitted fields are unchanged.
+    /// The fields to set, keyed by name. `name`, `job_title`, `location`, `notes`, `company_id` and `tags` (separated by
+    /// commas) are built in. Others must be defined by a `customer_field` resource. A `null` value clears the field, and
+    /// omitted fields are unchanged.
     #[schema(value_type = BTreeMap<String, AttributeOrNull>)]
     pub fields: BTreeMap<String, Option<Attribute>>,
     /// The addresses to add to the contact. They count as verified if you have `contacts:merge` and see all queues,
@@ -273,6 +285,7 @@ impl From<Profile> for Contact {
                 .collect(),
             addresses: known.addresses.into_iter().map(address).collect(),
             changed_at_ms: Some(known.changed_at_ms).filter(|at_ms| *at_ms > 0),
+            blocked: false,
         }
     }
 }
@@ -295,6 +308,7 @@ async fn page(state: &AppState, identity: &Identity, params: ContactListParams) 
     let scope = scope::contact_scope(&*state.backend, identity).await?;
     let limit = page_limit(params.limit, PAGE_MAX)?;
     let FoundContacts { found, page } = match (params.address, scope) {
+        _ if params.blocked == Some(true) => blocked_contacts(state, identity, params.cursor, limit).await?,
         (Some(address), scope) => {
             let address = normalize_email(address);
             let channel = Channel(params.channel.unwrap_or_else(|| "email".to_owned()));
@@ -400,12 +414,16 @@ impl ContactValidator {
         }
         let error = match self.fields.get(name) {
             Some(CustomerField(field)) => field.value_error(value),
-            None if BUILT_IN_FIELDS.contains(&name) => {
+            None if name == TAGS || BUILT_IN_FIELDS.contains(&name) => {
                 (!matches!(value, Value::Text(_))).then(|| "expected a string".to_owned())
             }
             None => {
                 let defined = self.fields.keys().map(String::as_str).take(20);
-                let known = defined.chain(BUILT_IN_FIELDS).collect::<Vec<_>>().join(", ");
+                let known = defined
+                    .chain(BUILT_IN_FIELDS)
+                    .chain([TAGS])
+                    .collect::<Vec<_>>()
+                    .join(", ");
                 let advice = format!("define it as a `customer_field` resource, or use one of {known}");
                 return Some(("unknown_field", format!("unknown contact field `{name}`; {advice}")));
             }
@@ -532,7 +550,13 @@ pub async fn get(
     PathId(customer): PathId<String>,
 ) -> Reply<Contact> {
     let profile = profile(&state, &identity, customer).await?;
-    Ok(axum::Json(profile.into()))
+    let blocked = (state.blocklists)
+        .blocks_contact(&*state.backend, identity.tenant, &profile.customer)
+        .await?;
+    Ok(axum::Json(Contact {
+        blocked,
+        ..Contact::from(profile)
+    }))
 }
 
 /// Updates a contact's fields and addresses.

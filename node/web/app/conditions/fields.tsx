@@ -30,7 +30,7 @@ const OPTIONAL = [...EQUALITY, ...PRESENCE];
 const AFTER_ROUTING: Usage[] = ["sla", "automation", "view"];
 const WHILE_HANDLED: Usage[] = ["automation", "view"];
 const RULES: Usage[] = ["routing", "sla", "automation"];
-const CONTACT_FIELDS = ["job_title", "location"] as const;
+const CONTACT_FIELDS = ["job_title", "location", "tags"] as const;
 const ABOUT_CONTACT = /^(company|email|contact|field|trusted)\b/;
 
 let catalog: Promise<void> | undefined;

@@ -104,6 +104,7 @@ export function ContactDialog({ contact: current, onCreated, onClose }: ContactD
           <CustomInput key={field.name} field={field} {...bind(field.name)} />
         ))}
       </div>
+      <TextField {...bind("tags")} autoComplete="off" maxLength={250} description={t("contacts.tagsHint")} />
       <TextField {...bind("notes")} multiline description={t("contacts.notesHint")} />
     </FormDialog>
   );

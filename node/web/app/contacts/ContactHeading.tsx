@@ -1,7 +1,7 @@
 import { Link } from "@tanstack/react-router";
 import type { ReactNode } from "react";
 import { t } from "@/i18n";
-import { Avatar, Identifier } from "@/ui";
+import { Avatar, Badge, Identifier } from "@/ui";
 import { contactName, fieldText } from "./display";
 import styles from "./Profile.module.css";
 import type { Contact } from "./queries";
@@ -32,6 +32,8 @@ export function ContactHeading({
           )}
         </div>
         {contact.fields.job_title && <p className={styles.muted}>{fieldText(contact.fields.job_title)}</p>}
+        {/* The contact's own page has a banner instead. */}
+        {isLink && contact.blocked && <Badge tone="danger">{t("contacts.blocked")}</Badge>}
         {isSelfNamed && <p className={styles.hint}>{t("contacts.selfNamed")}</p>}
       </div>
       {children}

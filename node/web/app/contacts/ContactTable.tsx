@@ -4,6 +4,7 @@ import type { ReactNode } from "react";
 import { t } from "@/i18n";
 import { Avatar, Identifier, RelativeTime, useIsPhone } from "@/ui";
 import { contactDetail, contactName, emailOf, fieldText, phoneOf } from "./display";
+import { tagsOf } from "./fields";
 import styles from "./Lists.module.css";
 import type { Contact, useContacts } from "./queries";
 import { VerificationMark } from "./VerificationMark";
@@ -40,7 +41,11 @@ export function ContactTable({ query, showsCompany, action, empty }: ContactTabl
               <Identifier>{contactName(contact)}</Identifier>
             </Link>
             <p className="truncate">
-              {isPhone ? <Identifier>{contactDetail(contact)}</Identifier> : fieldText(contact.fields.job_title)}
+              {isPhone ? (
+                <Identifier>{contactDetail(contact)}</Identifier>
+              ) : (
+                [fieldText(contact.fields.job_title), ...tagsOf(contact)].filter(Boolean).join(" · ")
+              )}
             </p>
           </div>
         </div>

@@ -1,7 +1,7 @@
 import { useNavigate, useSearch } from "@tanstack/react-router";
 import { Download, Ellipsis, Plus, SearchX, Upload, Users } from "lucide-react";
 import { useState } from "react";
-import { useCan, useCanInAllQueues } from "@/data";
+import { useAdministrators, useCan, useCanInAllQueues } from "@/data";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import {
@@ -36,6 +36,7 @@ export function ContactsPage() {
   // A person who only handles conversations is limited to their own queues, even without a team.
   const seesAll = useCanInAllQueues("contacts:read") && (readsAll || !handles);
   const canImport = useCan("contacts:merge") && canWrite && seesAll;
+  const names = useAdministrators();
   const isPhone = useIsPhone();
   const count = query.data?.pages[0]?.total;
 
@@ -86,7 +87,16 @@ export function ContactsPage() {
   return (
     <div className={styles.page}>
       <PageHeader title={group}>
-        {isPhone && actions.length > 0 ? (
+        {canWrite && actions.length === 0 ? (
+          <MenuTrigger>
+            <IconButton icon={Ellipsis} label={t("directory.moreActions")} />
+            <Menu placement="bottom end">
+              <MenuItem icon={Upload} isDisabled description={t("directory.askFiles", { names })}>
+                {t("directory.files")}
+              </MenuItem>
+            </Menu>
+          </MenuTrigger>
+        ) : isPhone && actions.length > 0 ? (
           <MenuTrigger>
             <IconButton icon={Ellipsis} label={t("directory.moreActions")} />
             <Menu>

@@ -13,20 +13,27 @@ interface ListToolbarProps {
   count?: string;
 }
 
-/** The switch between contacts and companies, and the search box. */
+export function ListSwitch() {
+  return (
+    <nav aria-label={t("directory.lists")} className={styles.switch}>
+      <Link to="/contacts" activeOptions={{ includeSearch: false }}>
+        {t("directory.people")}
+      </Link>
+      <Link to="/companies" activeOptions={{ includeSearch: false }}>
+        {t("directory.companies")}
+      </Link>
+      <Link to="/blocked-contacts">{t("contacts.blocked")}</Link>
+    </nav>
+  );
+}
+
+/** The switch between the lists, and the search box. */
 export function ListToolbar({ label, placeholder, text, onSearch, count }: ListToolbarProps) {
   // The URL changes asynchronously, which would move the caret and break input methods.
   const [typed, setTyped] = useState<string>();
   return (
     <div className={styles.toolbar}>
-      <nav aria-label={t("directory.lists")} className={styles.switch}>
-        <Link to="/contacts" activeOptions={{ includeSearch: false }}>
-          {t("directory.people")}
-        </Link>
-        <Link to="/companies" activeOptions={{ includeSearch: false }}>
-          {t("directory.companies")}
-        </Link>
-      </nav>
+      <ListSwitch />
       <SearchField
         aria-label={label}
         placeholder={placeholder}

@@ -1,7 +1,13 @@
 import type { Schemas } from "@kaiwa/sdk";
 
 /** The fields that need no definition. */
-export const BUILT_IN_FIELDS = ["name", "job_title", "location", "notes", "company_id"];
+export const BUILT_IN_FIELDS = ["name", "job_title", "location", "notes", "company_id", "tags"];
+
+/** Returns a contact's tags, which are stored as one text with commas. */
+export function tagsOf({ fields }: Schemas["Contact"]): string[] {
+  const tags = String(fields.tags ?? "").split(/[,、，]/);
+  return [...new Set(tags.map((tag) => tag.trim()).filter(Boolean))];
+}
 
 export interface CustomField extends Partial<Schemas["CustomField"]> {
   name: string;

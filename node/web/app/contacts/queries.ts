@@ -58,8 +58,11 @@ export function useContact(customer: string | undefined) {
   });
 }
 
-/** Returns a conversation's contact, and fetches it again when the conversation suggests that it has changed. */
-export function useContactOf(view: Conversation) {
+/**
+ * Returns a conversation's contact, and fetches it again when the conversation suggests that it has changed. Unless
+ * `enabled`, it returns only what another component has fetched.
+ */
+export function useContactOf(view: Conversation, enabled = true) {
   const { conversation, customer, channel, attributes } = view;
   const addresses = Object.entries(attributes ?? {}).filter(([name]) => /(^|\.)(email|phone)$/.test(name));
   // `contact_name` arrives only with a list's row, and mostly repeats the name that the customer gave.
@@ -67,6 +70,7 @@ export function useContactOf(view: Conversation) {
   return useQuery({
     queryKey: [ROOT, "record", "contact", customer, source],
     queryFn: () => fetchContact(customer),
+    enabled,
     placeholderData: keepPreviousData,
     ...BESIDE_CONVERSATION,
   });
@@ -111,8 +115,14 @@ interface ListOptions {
   enabled?: boolean;
 }
 
-export function useContacts({ text = "", company, limit = 100, enabled }: ListOptions & { company?: string }) {
-  const query = { text: useSearchText(text), company, limit, sort: "recent" as const };
+export function useContacts({
+  text = "",
+  company,
+  blocked,
+  limit = 100,
+  enabled,
+}: ListOptions & { company?: string; blocked?: true }) {
+  const query = { text: useSearchText(text), company, blocked, limit, sort: "recent" as const };
   return useInfiniteQuery({
     ...paging,
     enabled,
@@ -194,4 +204,10 @@ export async function setBlocked(customer: string, isBlocked: boolean): Promise<
   const path = "/v1/contacts/{customer}/block";
   await unwrap(isBlocked ? api.PUT(path, { ...ofContact(customer), body: {} }) : api.DELETE(path, ofContact(customer)));
   await refreshContacts();
+  // For a few seconds, the server answers from its cache of the block list.
+  queryClient.setQueriesData<Contact>({ queryKey: [ROOT, "record", "contact"] }, (contact) =>
+    contact && [contact.customer, ...contact.merged_ids].includes(customer)
+      ? { ...contact, blocked: isBlocked }
+      : undefined,
+  );
 }

@@ -40,11 +40,12 @@ export async function applyUpdate(shown: Conversation, update: ConversationUpdat
   return { before: getConversation(id) ?? shown, after: await updateConversation(id, update) };
 }
 
-/** Applies an update, and shows `message` with an Undo button. Throws an `ApiError`. */
+/** Applies an update, and shows `message` with an Undo button, which first calls `undoRest`. Throws an `ApiError`. */
 export async function updateWithUndo(
   shown: Conversation,
   update: ConversationUpdate,
   message = confirmationOf(shown.number, update),
+  undoRest?: () => Promise<void>,
 ): Promise<void> {
   const change = await applyUpdate(shown, update);
   if (!change) return;
@@ -58,7 +59,11 @@ export async function updateWithUndo(
   if (update.queue) inverse.queue = before.queue;
   // Nothing can be put back into quarantine.
   const canUndo = Object.keys(inverse).length > 0 && !(moves && before.quarantine);
-  toast(message, { undo: canUndo ? () => attempt(() => applyUpdate(after, inverse)) : undefined });
+  async function undo() {
+    if (undoRest) await undoRest();
+    await applyUpdate(after, inverse);
+  }
+  toast(message, { undo: canUndo ? () => attempt(undo) : undefined });
 }
 
 /** Resolves an email or messaging conversation, with Undo. */

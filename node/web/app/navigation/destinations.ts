@@ -52,7 +52,7 @@ const DESTINATIONS: Destination[] = [
     href: "/contacts",
     icon: Users,
     permissions: ["contacts:read"],
-    sections: ["contacts", "companies"],
+    sections: ["contacts", "companies", "blocked-contacts"],
     shortcut: "g c",
   },
   { id: "search", href: "/search", icon: Search, permissions: CONVERSATIONS, sections: ["search"], shortcut: "g s" },

@@ -30,6 +30,8 @@ export function ContactActions({ contact }: { contact: Contact }) {
   const canMessage = useCan("conversations:handle");
   const canMerge = useCanOnContacts("contacts:merge");
   const canBlock = useCanOnContacts("blocklist:write");
+  const canExport = useCan("data:export");
+  const canErase = useCan("data:erase");
   const names = useAdministrators();
   useCommands(
     [
@@ -37,6 +39,7 @@ export function ContactActions({ contact }: { contact: Contact }) {
         id: "contact.edit",
         group: t("contacts.contact"),
         label: t("contacts.edit"),
+        keywords: t("contacts.keywords.edit"),
         icon: Pencil,
         shortcut: "e",
         run: () => setDialog("edit"),
@@ -69,7 +72,9 @@ export function ContactActions({ contact }: { contact: Contact }) {
     },
     { isShown: true, label: t("ui.print"), icon: Printer, run: () => printPage() },
     {
-      isShown: useCan("data:export"),
+      isShown: canExport || canEdit,
+      isLocked: !canExport,
+      keywords: t("directory.keywords.export"),
       label: t("contacts.export.one"),
       icon: Download,
       run: () => exportContact(customer, name).catch(showError),
@@ -83,7 +88,9 @@ export function ContactActions({ contact }: { contact: Contact }) {
       run: toggleBlock,
     },
     {
-      isShown: useCan("data:erase"),
+      isShown: canErase || canEdit,
+      isLocked: !canErase,
+      keywords: t("directory.keywords.erase"),
       label: t("privacy.eraseContact"),
       icon: Trash2,
       isDanger: true,
@@ -125,7 +132,7 @@ export function ContactActions({ contact }: { contact: Contact }) {
               icon={icon}
               isDanger={isDanger}
               isDisabled={isLocked}
-              description={isLocked ? t("contacts.askSupervisor", { names }) : undefined}
+              description={isLocked ? t("contacts.askOther", { names }) : undefined}
               onAction={run}
             >
               {label}

@@ -8,6 +8,7 @@ import styles from "@/contacts/Profile.module.css";
 import { BESIDE_CONVERSATION, type Contact, useContactOf } from "@/contacts/queries";
 import { ApiError, customerName, useCan } from "@/data";
 import { t } from "@/i18n";
+import { useCommands } from "@/navigation/commands";
 import { Isolated } from "@/navigation/Isolated";
 import { Avatar, ErrorState, IconButton, Identifier, Skeleton } from "@/ui";
 import { ContactDetails } from "./ContactDetails";
@@ -60,6 +61,19 @@ function Content({ contact }: { contact: Contact }) {
   const canEdit = useCan("contacts:write");
   const [isEditing, setEditing] = useState(false);
   const [duplicate, setDuplicate] = useState<Contact>();
+  useCommands(
+    [
+      {
+        id: "contact.edit",
+        group: t("contacts.contact"),
+        label: t("contacts.edit"),
+        keywords: t("contacts.keywords.edit"),
+        icon: Pencil,
+        run: () => setEditing(true),
+      },
+    ],
+    canEdit,
+  );
   return (
     <>
       <ContactHeading contact={contact} isLink>

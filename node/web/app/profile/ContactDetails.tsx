@@ -1,5 +1,6 @@
 import { Link } from "@tanstack/react-router";
 import { Building2, MapPin } from "lucide-react";
+import { ContactTags } from "@/contacts/ContactTags";
 import { allAddresses, fieldLabel, fieldText } from "@/contacts/display";
 import { BUILT_IN_FIELDS } from "@/contacts/fields";
 import styles from "@/contacts/Profile.module.css";
@@ -21,6 +22,7 @@ export function ContactDetails({ contact }: { contact: Contact }) {
   );
   return (
     <>
+      <ContactTags contact={contact} />
       <ul className={styles.facts}>
         {addresses.map(({ channel, address, verification }) => (
           <li key={`${channel} ${address}`}>

@@ -29,6 +29,11 @@ export const contactRoutes = [
   }),
   createRoute({
     getParentRoute,
+    path: "/blocked-contacts",
+    component: lazyPage(() => withCatalogs(import("@/contacts/BlockedPage"), "directory"), "BlockedPage"),
+  }),
+  createRoute({
+    getParentRoute,
     path: "/companies",
     validateSearch: listSearch,
     component: lazyPage(() => withCatalogs(import("@/contacts/CompaniesPage"), "directory"), "CompaniesPage"),

@@ -27,7 +27,7 @@ export function conversationPane(page: Page) {
       await page.keyboard.insertText(text);
       await page.keyboard.press("Control+Enter");
     },
-    async act(name: string) {
+    async act(name: string | RegExp) {
       await button("More actions").click();
       await page.getByRole("menuitem", { name }).click();
     },

@@ -71,6 +71,23 @@ impl Blocklists {
         entry.map_or(Ok(()), |by| Err(blocked(by)))
     }
 
+    /// Returns whether an entry names one of a customer's IDs. The answer can be a few seconds old.
+    ///
+    /// # Errors
+    /// Fails if the list cannot be loaded.
+    pub fn blocks_contact<'a>(
+        &'a self,
+        core: &'a dyn CommandExecutor,
+        tenant: TenantId,
+        customer: &'a CustomerId,
+    ) -> BoxFuture<'a, Result<bool, Problem>> {
+        let sender = Sender {
+            customer: Some(customer),
+            ..Sender::default()
+        };
+        Box::pin(async move { Ok(self.current.find(core, tenant, sender).await?.is_some()) })
+    }
+
     /// Returns whether a sender who was admitted earlier has been blocked since, or `false` if that cannot be determined
     /// now. It causes a read barrier only to confirm a match, so it can be repeated for every open connection.
     pub fn is_now_blocked<'a>(

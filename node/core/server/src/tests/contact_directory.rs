@@ -241,6 +241,27 @@ async fn unblocking_a_contact_keeps_address_rules() {
 }
 
 #[tokio::test]
+async fn blocked_contacts_are_marked_and_listed_within_the_callers_scope() {
+    let rig = rig().await;
+    for name in ["bob", "cy", "di"] {
+        let path = format!("/v1/contacts/{name}");
+        write(&rig, "PATCH", &path, json!({ "fields": { "tags": "VIP" } })).await;
+        if name != "cy" {
+            write(&rig, "PUT", &format!("{path}/block"), json!({})).await;
+        }
+    }
+    assert_eq!(read(&rig, "/v1/contacts/bob").await["blocked"], true);
+    assert_eq!(read(&rig, "/v1/contacts/cy").await["blocked"], Value::Null);
+    let path = "/v1/contacts?blocked=true";
+    let first = read(&rig, &format!("{path}&limit=1")).await;
+    assert_eq!(column(&first["customers"], "/customer"), ["bob"]);
+    let cursor = first["next_cursor"].as_str().unwrap();
+    let rest = read(&rig, &format!("{path}&cursor={cursor}")).await;
+    assert_eq!(column(&rest["customers"], "/customer"), ["di"]);
+    assert_eq!(rig.get(path, &agent("aiko")).await.ok()["customers"], json!([]));
+}
+
+#[tokio::test]
 async fn the_history_previews_only_readable_conversations() {
     let rig = rig().await;
     let (conversation, _) = rig.assigned_conversation().await;

@@ -15,6 +15,7 @@ const HEADERS = {
     /^((associated|defaultaddress)?(company|organi[sz]ation1?)(name)?|firma|société|(会社|組織|企業)名?|勤務先)$/,
   job_title: /^(jobtitle|organization1?title|position|役職)$/,
   location: /^(location|(business|home|address1|defaultaddress)?city|ort(geschäftlich|privat)?|所在地|市区町村)$/,
+  tags: /^(tags?|タグ)$/,
   notes: /^(notes?|about|details|comments?|notizen|メモ|備考)$/,
   // A plain "id" is the exporting system's own, and could collide with the ID of an unrelated customer.
   customer: /^((customer|user|(unique)?external)id|identifier|顧客id|外部id)$/,
@@ -76,7 +77,7 @@ export function toImportRow(cells: string[], targets: Target[], custom: CustomFi
   const fields: Record<string, Schemas["Attribute"]> = {};
   const name = values("name")[0] ?? (isFamilyNameFirst ? parts.toReversed() : parts).join(" ");
   if (name) fields.name = name;
-  for (const target of ["job_title", "location", "notes"] as const) {
+  for (const target of ["job_title", "location", "tags", "notes"] as const) {
     const text = target === "notes" ? values(target).join("\n") : values(target)[0];
     if (text) fields[target] = text;
   }

@@ -1,7 +1,7 @@
 import type { ComponentType } from "react";
 import { CustomerDialog } from "./CustomerDialog";
 import { ChannelDialog, EmailTranscriptDialog, ExternalDialog, HealthDialog } from "./channels";
-import { BlockDialog, MergeContactDialog } from "./contact";
+import { BlockDialog, MergeContactDialog, SpamAndBlockDialog } from "./contact";
 import { ResolveDialog, SpamDialog, SubjectDialog, SummaryDialog } from "./details";
 import { FindDialog } from "./FindDialog";
 import type { ConversationDialogProps } from "./FormDialog";
@@ -25,6 +25,7 @@ const DIALOGS = {
   customer: CustomerDialog,
   mergeContact: MergeContactDialog,
   block: BlockDialog,
+  spamAndBlock: SpamAndBlockDialog,
 } satisfies Record<string, ComponentType<ConversationDialogProps>>;
 
 export type DialogName = keyof typeof DIALOGS;

@@ -2,9 +2,11 @@ import type { ReactNode } from "react";
 import { withUndo } from "@/contacts/actions";
 import { MergeDialog } from "@/contacts/MergeDialog";
 import { setBlocked, useBlockStatus, useContactOf } from "@/contacts/queries";
-import { customerName, errorMessage, useAdministrators, useCanOnContacts } from "@/data";
+import { customerName, errorMessage, nextStep, useAdministrators, useCanOnContacts } from "@/data";
 import { t } from "@/i18n";
-import { Banner, Button, Dialog, SkeletonRows } from "@/ui";
+import { Banner, Button, Dialog, SkeletonRows, toast } from "@/ui";
+import { isLive } from "../access";
+import { applyUpdate, updateWithUndo } from "../operations";
 import { type ConversationDialogProps, FormDialog } from "./FormDialog";
 
 function Notice({ title, onClose, children }: { title: string; onClose: () => void; children: ReactNode }) {
@@ -46,6 +48,47 @@ export function BlockDialog({ conversation, onClose }: ConversationDialogProps) 
       onSubmit={() => withUndo(done, (isDone) => setBlocked(customer, isDone !== isBlocked))}
       onClose={onClose}
     >
+      {!isBlocked && <p>{t("contacts.blockDomain", { next: nextStep("blocklist:write") })}</p>}
+      {error && <Banner tone="danger">{errorMessage(error)}</Banner>}
+    </FormDialog>
+  );
+}
+
+/** Marks the conversation as spam and blocks its contact. Undo reverts both, unless that ended a chat or call. */
+export function SpamAndBlockDialog({ conversation, onClose }: ConversationDialogProps) {
+  const { customer, number } = conversation;
+  const { data, error } = useBlockStatus(customer);
+  const canBlock = useCanOnContacts("blocklist:write");
+  const name = customerName(conversation);
+  const title = t("conversation.action.spamAndBlock");
+  if (!canBlock) {
+    return (
+      <Notice title={title} onClose={onClose}>
+        <WhoCan />
+      </Notice>
+    );
+  }
+  const isEnding = isLive(conversation) && conversation.status !== "resolved";
+  async function submit() {
+    const done = t("conversation.block.spamDone", { name, number });
+    const unblock = data?.blocked ? undefined : () => setBlocked(customer, false);
+    // Blocking comes first, because marking as spam can close this dialog, which shows the errors.
+    await setBlocked(customer, true);
+    if (!isEnding) return updateWithUndo(conversation, { spam: true }, done, unblock);
+    await applyUpdate(conversation, { spam: true });
+    toast(done);
+  }
+  return (
+    <FormDialog
+      isDanger
+      title={title}
+      description={t("conversation.block.spamEffect", { name })}
+      submitLabel={title}
+      isDisabled={!data}
+      onSubmit={submit}
+      onClose={onClose}
+    >
+      {isEnding && <p>{t("conversation.endWarning", { name })}</p>}
       {error && <Banner tone="danger">{errorMessage(error)}</Banner>}
     </FormDialog>
   );

@@ -5,6 +5,7 @@ import { Fragment, lazy, type ReactNode, useState } from "react";
 import { useReadNotifications } from "@/agent/notifications";
 import { CallControls } from "@/calls";
 import { CobrowseButton } from "@/calls/cobrowse/CobrowseButton";
+import { useContactOf } from "@/contacts/queries";
 import { accessTo, isLive } from "@/conversation/access";
 import { CallBadge } from "@/conversation/CallBadge";
 import { loadFollowing } from "@/conversation/following";
@@ -12,7 +13,7 @@ import { attempt, updateWithUndo } from "@/conversation/operations";
 import { SnoozeMenu } from "@/conversation/pickers";
 import { mostUrgentTarget, SlaCountdown } from "@/conversation/SlaCountdown";
 import { setAside } from "@/conversation/unseen";
-import { command, customerName, nextStep, serverNow, useSession } from "@/data";
+import { command, customerName, nextStep, serverNow, useCan, useSession } from "@/data";
 import { shownChannel } from "@/data/callMarker";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
@@ -41,6 +42,12 @@ const ConversationDialog = lazy(async () => ({
   default: (await import("@/conversation/dialogs/ConversationDialog")).ConversationDialog,
 }));
 const DAY_MS = 86_400_000;
+
+function BlockedBadge({ conversation }: { conversation: Conversation }) {
+  // The side panel loads the contact. Without the panel, only spam is worth a request.
+  const { data, isPlaceholderData } = useContactOf(conversation, useCan("contacts:read") && Boolean(conversation.spam));
+  return data?.blocked && !isPlaceholderData ? <Badge tone="danger">{t("contacts.blocked")}</Badge> : null;
+}
 
 interface HeaderProps {
   conversation: Conversation;
@@ -174,6 +181,7 @@ export function Header({ conversation, isActive, start, end }: HeaderProps) {
           <Badge>{t("conversation.customerAway")}</Badge>
         )}
         <CallBadge conversation={conversation} />
+        <BlockedBadge conversation={conversation} />
         {slaTarget && !isPrinting && <SlaCountdown target={slaTarget} />}
         {conversation.spam ? (
           <Badge tone="danger">{t("conversation.spam.badge")}</Badge>

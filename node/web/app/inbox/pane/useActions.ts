@@ -186,6 +186,7 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
     [
       canUpdate && quarantine && action("release", ShieldCheck, release),
       canUpdate && !spam && action("spam", ShieldAlert, live && !isResolved ? "spam" : markSpam),
+      canUpdate && !spam && readsContacts && action("spamAndBlock", Ban, "spamAndBlock"),
       canUpdate && spam && action("notSpam", ShieldCheck, reopen),
       readsContacts && action("block", Ban, "block"),
     ],

@@ -154,6 +154,11 @@ impl Intraday {
         let longest = self.longest(replica, &day)?;
         let mut presences = presence::last_changes(replica, self.from_ms)?;
         presences.extend(presence::changes(replica, (self.from_ms, self.until_ms), usize::MAX)?);
+        let bots: BTreeSet<AgentId> = replica.with_tenant(|tenant| {
+            let bots = tenant.agents().filter(|view| view.settings.is_bot());
+            bots.map(|view| view.agent).collect()
+        })?;
+        presences.retain(|change| !bots.contains(&change.0));
         if !self.scope.is_all() {
             let visible: BTreeSet<AgentId> = replica.with_tenant(|tenant| {
                 let members = tenant.agents().filter(|view| self.scope.has_agent(&view.settings));

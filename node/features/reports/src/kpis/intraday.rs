@@ -40,7 +40,7 @@ pub(super) struct IntradayReport {
     /// entered.
     #[schema(value_type = BTreeMap<String, IntradayCounts>)]
     pub queues: BTreeMap<QueueId, IntradayCounts>,
-    /// The peak number of available agents in each minute.
+    /// The peak number of available agents in each minute, without bots.
     pub available: Vec<u32>,
     /// The 50 conversations with the longest waits, longest first.
     pub longest: Vec<IntradayWait>,

@@ -140,3 +140,13 @@ async fn lists_follow_the_queue_scope() {
         );
     }
 }
+
+#[tokio::test]
+async fn intraday_does_not_count_a_bot_as_an_available_agent() {
+    let Fixture { rig, day_ms } = fixture().await;
+    let (from_ms, until_ms) = (day_ms + 24 * HOUR_MS, day_ms + 48 * HOUR_MS);
+    let path = format!("/v1/reports/intraday?from_ms={from_ms}&until_ms={until_ms}");
+    let day = rig.get(&path, &supervisor()).await.ok();
+    let peak = items(&day["available"]).iter().filter_map(Value::as_u64).max();
+    assert_eq!(peak, Some(1));
+}

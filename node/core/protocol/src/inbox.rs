@@ -11,7 +11,7 @@ pub struct MessagePreview {
     pub text: String,
     /// The side that wrote it.
     pub from: PreviewSource,
-    /// When it, or the last attachment that follows it, was written, in Unix milliseconds.
+    /// When it was written, in Unix milliseconds.
     pub at_ms: Millis,
 }
 

@@ -196,6 +196,9 @@ fn source(entry: &Entry) -> Option<PreviewSource> {
     }
 }
 
+/// The time within which a file counts as an attachment of the message before it.
+const ATTACHMENT_WINDOW_MS: u64 = 60_000;
+
 /// Returns the preview of the latest message, and whether it is a file name. Attachments follow their message, which
 /// says more than their names do.
 fn latest_preview(entries: &[Entry]) -> Option<(MessagePreview, bool)> {
@@ -217,15 +220,15 @@ fn latest_preview(entries: &[Entry]) -> Option<(MessagePreview, bool)> {
         ))
     });
     let (latest, is_file) = previews.next()?;
-    let mut same_side = previews.take_while(|(earlier, _)| earlier.from == latest.from);
+    let mut same_side = previews.take_while(|(earlier, _)| {
+        earlier.from == latest.from && latest.at_ms.saturating_sub(earlier.at_ms) <= ATTACHMENT_WINDOW_MS
+    });
     let message = if is_file {
         same_side.find(|(_, is_file)| !is_file)
     } else {
         None
     };
-    let at_ms = latest.at_ms;
-    let (preview, is_file) = message.unwrap_or((latest, is_file));
-    Some((MessagePreview { at_ms, ..preview }, is_file))
+    Some(message.unwrap_or((latest, is_file)))
 }
 
 /// Returns the text of the customer's first message among `entries`, as one short line.
@@ -250,4 +253,42 @@ fn one_line(text: &str) -> String {
         .split_whitespace()
         .flat_map(|word| std::iter::once(' ').chain(word.chars()));
     words.skip(1).take(PREVIEW_CHARS).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use routing::ids::FileId;
+
+    use super::*;
+
+    #[test]
+    fn a_preview_has_the_time_of_the_entry_that_it_shows() {
+        let entry = |at_ms, kind| Entry {
+            conversation: ConversationId(1),
+            seq: 1,
+            prev_for_customer: 0,
+            at_ms,
+            kind,
+        };
+        let message = EntryKind::Message {
+            author: Author::Customer,
+            body: Body {
+                media_type: "text/plain".to_owned(),
+                text: "Here it is".to_owned(),
+            },
+        };
+        let file = EntryKind::File {
+            author: Author::Customer,
+            file: FileId(1),
+            name: "receipt.pdf".to_owned(),
+            media_type: "application/pdf".to_owned(),
+            bytes: 1,
+            private: false,
+        };
+        for (file_ms, expected) in [(2_000, ("Here it is", 1_000)), (90_000, ("receipt.pdf", 90_000))] {
+            let entries = [entry(1_000, message.clone()), entry(file_ms, file.clone())];
+            let (preview, _) = latest_preview(&entries).unwrap();
+            assert_eq!((preview.text.as_str(), preview.at_ms), expected);
+        }
+    }
 }

@@ -108,6 +108,10 @@ pub enum NotificationKind {
     AiApproval,
     /// A disputed quality review awaits their decision.
     ReviewDisputed,
+    /// A quality review of their work was submitted or edited.
+    Reviewed,
+    /// Their dispute of a quality review was decided.
+    DisputeResolved,
     /// Their request for time off or a swap was approved.
     RequestApproved,
     /// Their request for time off or a swap was denied, declined or canceled.

@@ -64,7 +64,7 @@ pub(crate) enum NotificationEvent {
     SlaBreach,
     /// Something awaits your decision.
     Approval,
-    /// Your shifts change, your request is decided, or a supervisor changes your status.
+    /// Your shifts change, your request is decided, or a supervisor changes your status or reviews your work.
     Schedule,
     /// An automation rule notifies you.
     Rule,
@@ -106,7 +106,12 @@ impl NotificationEvent {
             | Kind::SwapProposed
             | Kind::AiApproval
             | Kind::ReviewDisputed => Self::Approval,
-            Kind::RequestApproved | Kind::RequestDenied | Kind::ScheduleChanged | Kind::StatusChanged => Self::Schedule,
+            Kind::RequestApproved
+            | Kind::RequestDenied
+            | Kind::ScheduleChanged
+            | Kind::StatusChanged
+            | Kind::Reviewed
+            | Kind::DisputeResolved => Self::Schedule,
             Kind::Rule => Self::Rule,
             Kind::Alert => Self::Alert,
             Kind::PushFailed | Kind::EmailFailed => return None,

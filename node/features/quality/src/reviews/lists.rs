@@ -20,7 +20,7 @@ use utoipa_axum::router::OpenApiRouter;
 use super::model::{QualityReview, ReviewStatus};
 use super::store;
 use crate::access::{ReviewedConversation, may_review};
-use crate::evaluation::QualityScore;
+use crate::evaluation::{QualityEvaluation, QualityScore};
 use crate::listing::{PAGE_MAX, collect_page};
 
 pub(super) fn router() -> OpenApiRouter<AppState> {
@@ -29,7 +29,7 @@ pub(super) fn router() -> OpenApiRouter<AppState> {
         .routes(routes!(list_reviewable_conversations))
 }
 
-/// A review without its answers and comments.
+/// A review in a list.
 #[derive(Serialize, ToSchema)]
 struct ReviewSummary {
     /// The conversation and its agent.
@@ -42,15 +42,56 @@ struct ReviewSummary {
     reviewer: Option<AgentId>,
     /// The current score, or `null` while the review is queued.
     score: Option<QualityScore>,
+    /// The answers and comments. Only an export has them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    details: Option<ExportedReview>,
+}
+
+/// What an export adds to a submitted review.
+#[derive(Serialize, ToSchema)]
+struct ExportedReview {
+    /// The time of the last submission, in Unix milliseconds.
+    submitted_at_ms: u64,
+    /// The text of each question, in the scorecard's order.
+    questions: Vec<String>,
+    /// The answers in the same order, and the overall comment.
+    evaluation: QualityEvaluation,
+}
+
+async fn exported(
+    state: &AppState,
+    caller: &Identity,
+    review: &QualityReview,
+) -> Result<Option<ExportedReview>, Problem> {
+    let (Some(scorecard), Some(evaluation), Some(submission)) =
+        (&review.scorecard, &review.evaluation, review.submission())
+    else {
+        return Ok(None);
+    };
+    let questions = scorecard.load(state, caller.tenant).await?.questions;
+    Ok(Some(ExportedReview {
+        submitted_at_ms: submission.at_ms,
+        questions: questions.into_iter().map(|question| question.text).collect(),
+        evaluation: evaluation.clone(),
+    }))
 }
 
 async fn summarize(
     state: &AppState,
     caller: &Identity,
     review: Option<QualityReview>,
+    is_export: bool,
 ) -> Result<Option<ReviewSummary>, Problem> {
     let Some(review) = review else { return Ok(None) };
-    Ok(review.is_visible_to(state, caller).await?.then(|| ReviewSummary {
+    if !review.is_visible_to(state, caller).await? {
+        return Ok(None);
+    }
+    let details = match is_export {
+        true => exported(state, caller, &review).await?,
+        false => None,
+    };
+    Ok(Some(ReviewSummary {
+        details,
         reviewer: review.reviewer(),
         score: review.score(),
         status: review.status,
@@ -68,6 +109,8 @@ struct ReviewListParams {
     status: Option<ReviewStatus>,
     /// The reviewed agent.
     agent: Option<AgentId>,
+    /// Whether to include each review's `details`. It needs `data:export`, and is recorded in the audit log.
+    export: Option<bool>,
     /// The `next_cursor` of the previous page.
     cursor: Option<ConversationId>,
     /// The maximum page size.
@@ -92,7 +135,7 @@ struct ReviewPage {
     responses((status = 200, body = ReviewPage)),
     extensions(
         ("x-permission" = json!("conversations:handle | quality:review | quality:manage")),
-        ("x-audit" = json!("none"))
+        ("x-audit" = json!("sometimes: export_report"))
     )
 )]
 async fn list_reviews(
@@ -111,13 +154,18 @@ async fn list_reviews(
             Some(own.ok_or_else(|| Problem::forbidden(detail))?)
         }
     };
+    let is_export = params.export == Some(true);
+    if is_export {
+        caller.require(Permission::DataExport)?;
+        state.audit_change(caller, "export_report", "reviews").await?;
+    }
     let has_status =
         move |actual: ReviewStatus| status.map_or(actual != ReviewStatus::Queued, |status| status == actual);
     let read = |cursor| async move {
         let found = store::candidates(&state.records(caller.tenant), (status, agent), cursor).await?;
         let summaries = found.into_iter().map(|(id, review)| async move {
             let review = review.filter(|review| has_status(review.status));
-            Ok::<_, Problem>((id, summarize(state, caller, review).await?))
+            Ok::<_, Problem>((id, summarize(state, caller, review, is_export).await?))
         });
         try_join_all(summaries).await
     };
@@ -176,7 +224,7 @@ async fn reviewable(
     };
     let stored = store::get(&state.records(caller.tenant), conversation.id).await?;
     Ok(Some(ReviewableConversation {
-        review: summarize(state, caller, stored.map(|record| record.value)).await?,
+        review: summarize(state, caller, stored.map(|record| record.value), false).await?,
         conversation,
         contact_name: hit.summary.contact_name,
         title: hit

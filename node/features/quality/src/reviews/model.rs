@@ -121,10 +121,14 @@ impl QualityReview {
         self.evaluation.as_ref().map(|evaluation| evaluation.score)
     }
 
+    /// Returns the last submission.
+    pub(crate) fn submission(&self) -> Option<&ReviewStep> {
+        self.history.iter().rfind(|step| step.status == ReviewStatus::Submitted)
+    }
+
     /// Returns the person who submitted the review last.
     pub(crate) fn reviewer(&self) -> Option<AgentId> {
-        let submission = self.history.iter().rfind(|step| step.status == ReviewStatus::Submitted);
-        submission.map(|step| step.by)
+        self.submission().map(|step| step.by)
     }
 
     pub(crate) fn result(&self) -> Option<ReviewResult> {

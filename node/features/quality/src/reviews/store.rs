@@ -89,6 +89,26 @@ pub(crate) fn stage(
     }
 }
 
+/// Returns the notice that tells the reviewed agent of a change, or withdraws the one about a deleted review.
+fn notice_to_agent(caller: &Identity, old: Option<&QualityReview>, new: Option<&QualityReview>) -> Option<Notice> {
+    let review = new.or(old)?;
+    let kind = match review.status {
+        ReviewStatus::Submitted => NotificationKind::Reviewed,
+        ReviewStatus::Resolved => NotificationKind::DisputeResolved,
+        ReviewStatus::Queued | ReviewStatus::Acknowledged | ReviewStatus::Disputed => return None,
+    };
+    let id = review.conversation.id;
+    // It names no conversation, because the agent can read the review even without access to that.
+    Some(Notice {
+        by: caller.agent(),
+        reference: id.to_string(),
+        detail: Some(format!("#{}", review.conversation.number)),
+        path: Some(format!("/quality/mine/{id}")),
+        is_withdrawal: new.is_none(),
+        ..Notice::new(Recipients::Agents(vec![review.conversation.agent]), kind)
+    })
+}
+
 /// Replaces or deletes a review and its result in one command, so that reports cannot disagree with it. Returns the
 /// new version.
 pub(super) async fn replace(
@@ -113,6 +133,9 @@ pub(super) async fn replace(
             is_withdrawal: is.is_none(),
             ..Notice::new(managers, NotificationKind::ReviewDisputed)
         };
+        notice.add_to(&mut batch);
+    }
+    if let Some(notice) = notice_to_agent(caller, old.map(|old| &old.value), new) {
         notice.add_to(&mut batch);
     }
     let result: Option<ReviewResult> = new.and_then(QualityReview::result);

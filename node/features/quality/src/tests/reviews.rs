@@ -100,23 +100,47 @@ async fn a_repeated_request_changes_nothing_and_a_stale_one_is_refused() {
 }
 
 #[tokio::test]
-async fn a_dispute_notifies_the_quality_managers_until_it_is_resolved() {
+async fn the_agent_hears_of_a_review_and_the_managers_of_an_open_dispute() {
+    use NotificationKind::{DisputeResolved, ReviewDisputed, Reviewed};
     let f = Fixture::new().await;
     let (id, store) = (f.resolved("ann", "aiko").await, f.rig.state.records(OWN_TENANT));
-    let managers = Recipients::Permission(Permission::QualityManage);
-    f.submit(&id, &f.rita, json!([0, 2, 5])).await.ok();
-    for (token, action, is_withdrawal) in [(agent("aiko"), "dispute", false), (supervisor(), "resolve", true)] {
-        f.respond(&id, &token, action).await.ok();
+    let (aiko, managers) = (
+        Recipients::Agents(vec![AIKO]),
+        Recipients::Permission(Permission::QualityManage),
+    );
+    let expect = async |expected: &[(NotificationKind, &Recipients, bool)]| {
         let all = store.all(OUTBOX, KeyRange::all()).await.unwrap();
-        assert_eq!(all.len(), 1);
-        let notice = &all[0].value;
-        assert_eq!(
-            (notice.kind, &notice.recipients, notice.is_withdrawal),
-            (NotificationKind::ReviewDisputed, &managers, is_withdrawal)
-        );
-        assert_eq!(notice.about, [AIKO]);
-        store.delete(OUTBOX, &all[0].key).await.unwrap();
-    }
+        assert_eq!(all.len(), expected.len());
+        for record in all {
+            let notice = &record.value;
+            assert!(
+                expected.contains(&(notice.kind, &notice.recipients, notice.is_withdrawal)),
+                "{notice:?}"
+            );
+            assert_eq!(notice.about == [AIKO], notice.kind == ReviewDisputed);
+            store.delete(OUTBOX, &record.key).await.unwrap();
+        }
+    };
+    f.submit(&id, &f.rita, json!([0, 2, 5])).await.ok();
+    expect(&[(Reviewed, &aiko, false)]).await;
+    f.respond(&id, &agent("aiko"), "dispute").await.ok();
+    expect(&[(ReviewDisputed, &managers, false)]).await;
+    f.respond(&id, &supervisor(), "resolve").await.ok();
+    expect(&[(ReviewDisputed, &managers, true), (DisputeResolved, &aiko, false)]).await;
+}
+
+#[tokio::test]
+async fn only_an_export_lists_the_answers() {
+    let (f, path) = (Fixture::new().await, "/v1/quality/reviews");
+    let id = f.resolved("ann", "aiko").await;
+    f.submit(&id, &f.rita, json!([0, 2, 5])).await.ok();
+    let export = format!("{path}?export=true");
+    assert_eq!(f.rig.get(&export, &agent("aiko")).await.problem(), (403, "forbidden"));
+    assert!(f.rig.get(path, &supervisor()).await.ok()["reviews"][0]["details"].is_null());
+    let page = f.rig.get(&export, &supervisor()).await.ok();
+    let details = &page["reviews"][0]["details"];
+    assert_eq!(details["questions"].as_array().unwrap().len(), 3);
+    assert_eq!(details["evaluation"]["answers"][2]["rating"], 5);
 }
 
 #[tokio::test]

@@ -399,6 +399,8 @@ class Person(Writer):
         # A member's device stays after the erasure.
         device = {"endpoint": f"{NO_PUSH}marked", "p256dh": key, "auth": "A" * 22}
         self.write("POST /v1/me/push-devices", self.staff, device, owner=WORKSPACE)
+        report = {"path": f"/reports/tags?tag={self.new('the filter of a saved report', owner=WORKSPACE)}"}
+        self.write("PATCH /v1/me/saved-reports", self.staff, report, owner=WORKSPACE)
         self.server.call("POST", "/v1/me/sign-in", self.sue, AWAY).require()
         tenant.post(chat, "/join", self.sue, {"role": "whisper"}).require()
         self.on("POST /whispers", self.sue)

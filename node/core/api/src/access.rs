@@ -54,7 +54,7 @@ pub(crate) fn administers_workspace(path: &str, operation: &Operation) -> bool {
 pub(crate) fn resource_requirement(kind: &Kind, is_read: bool) -> Requirement {
     match is_read {
         true => kind.read_requirement(),
-        false => Requirement::any_of(&[kind.write_permission]),
+        false => kind.write_requirement(),
     }
 }
 

@@ -85,7 +85,7 @@ async fn is_entitled(
 ) -> Result<bool, Problem> {
     let kind = Kind::named(&stored.resource.kind).ok_or_else(Problem::internal)?;
     let identity = author_identity(&*state.backend, tenant, who).await?;
-    Ok(identity.is_some_and(|identity| could_save(&identity, &kind, stored)))
+    Ok(identity.is_some_and(|identity| could_save(state, &identity, &kind, stored)))
 }
 
 /// Returns the resources among `all` whose responsibility [has lapsed](has_lapsed). It looks up each author
@@ -109,7 +109,9 @@ pub async fn lapsed(
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => new.insert(author_identity(&*state.backend, tenant, &stored.by).await?),
         };
-        let is_authorized = author.as_ref().is_some_and(|author| could_save(author, kind, &stored));
+        let is_authorized = author
+            .as_ref()
+            .is_some_and(|author| could_save(state, author, kind, &stored));
         if !is_authorized && has_lapsed(state, tenant, &stored).await? {
             found.push(stored);
         }
@@ -151,7 +153,7 @@ pub async fn require_responsible(state: &AppState, tenant: TenantId, stored: &Re
 /// # Errors
 /// Returns `forbidden` (403) if the caller could not save the resource. Also fails if the cluster is unavailable.
 pub async fn confirm(state: &AppState, by: &Identity, stored: &ResourceVersion) -> Result<(), Problem> {
-    if !Kind::named(&stored.resource.kind).is_some_and(|kind| could_save(by, &kind, stored)) {
+    if !Kind::named(&stored.resource.kind).is_some_and(|kind| could_save(state, by, &kind, stored)) {
         return Err(Problem::forbidden(
             "confirming a setting requires the access to save it",
         ));

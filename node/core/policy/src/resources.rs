@@ -320,6 +320,15 @@ impl Kind {
         }
     }
 
+    /// Returns what changing resources of this kind requires. A report schedule also accepts `content:write`, if all of
+    /// its recipients are members.
+    pub fn write_requirement(&self) -> Requirement {
+        match self.word == ReportSchedule::KIND {
+            true => Requirement::any_of(&[self.write_permission, Permission::ContentWrite]),
+            false => Requirement::any_of(&[self.write_permission]),
+        }
+    }
+
     /// Looks up a resource kind by its name in URLs and tenant files.
     pub fn named(word: &str) -> Option<Self> {
         KINDS.into_iter().find(|kind| kind.word == word)

@@ -1,5 +1,6 @@
 //! The parameters of the report routes.
 
+use engine::measures::Selection;
 use engine::query::ReportListOrder;
 use policy::resources::{ReportDimension, ReportKind, ReportLanguage};
 use serde::Deserialize;
@@ -19,6 +20,11 @@ pub(crate) struct ReportRequest {
     pub interval: Option<CalendarInterval>,
     pub by: Option<ReportDimension>,
     pub filters: Vec<(ReportDimension, String)>,
+}
+
+/// Converts a comma-separated list into the alternatives of a filter.
+fn any_of(keys: &str) -> String {
+    keys.replace(',', &Selection::OR.to_string())
 }
 
 /// Declares parameters that include those of a [`ReportRequest`]. `#[serde(flatten)]` would accept unknown ones.
@@ -67,6 +73,16 @@ macro_rules! report_params {
             sla: Option<String>,
             /// Limits the report to this reason for a handoff. An empty value selects conversations without one.
             handoff_reason: Option<String>,
+            /// Limits the report to any of these agents' IDs, separated by commas.
+            agents: Option<String>,
+            /// Limits the report to any of these teams, separated by commas.
+            teams: Option<String>,
+            /// Limits the report to any of these queues' IDs, separated by commas.
+            queues: Option<String>,
+            /// Limits the report to any of these channels, separated by commas.
+            channels: Option<String>,
+            /// Limits the report to any of these tags, separated by commas.
+            tags: Option<String>,
             $($fields)*
         }
 
@@ -83,6 +99,15 @@ macro_rules! report_params {
                     (ReportDimension::Sla, &self.sla),
                     (ReportDimension::HandoffReason, &self.handoff_reason),
                 ];
+                let lists = [
+                    (ReportDimension::Agent, &self.agents),
+                    (ReportDimension::Team, &self.teams),
+                    (ReportDimension::Queue, &self.queues),
+                    (ReportDimension::Channel, &self.channels),
+                    (ReportDimension::Tag, &self.tags),
+                ];
+                let filters = filters.into_iter().filter_map(|(by, key)| Some((by, key.clone()?)));
+                let lists = lists.into_iter().filter_map(|(by, keys)| Some((by, any_of(keys.as_deref()?))));
                 ReportRequest {
                     report: self.report.unwrap_or_default(),
                     from: self.from.clone(),
@@ -91,7 +116,7 @@ macro_rules! report_params {
                     compare: self.compare.unwrap_or_default(),
                     interval: self.interval,
                     by: self.by,
-                    filters: filters.into_iter().filter_map(|(by, key)| Some((by, key.clone()?))).collect(),
+                    filters: filters.chain(lists).collect(),
                 }
             }
         }
@@ -165,6 +190,8 @@ list_params!(ListParams {
     /// The order of the list. Defaults to `newest`.
     #[param(inline)]
     pub order: Option<ReportListOrder>,
+    /// Whether the page is for a download. It then needs `data:export`, and is recorded in the audit log as an export.
+    pub export: Option<bool>,
 });
 
 list_params!(IntervalParams {

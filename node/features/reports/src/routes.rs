@@ -8,6 +8,7 @@ use engine::http::caller::{Administrator, Caller};
 use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::http::tenant_routes::for_tenant;
 use engine::{AppState, Reply, routes};
+use protocol::access::Permission;
 use routing::ids::TenantId;
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
@@ -96,6 +97,10 @@ async fn report_conversations(
     QueryParams(params): QueryParams<ListParams>,
 ) -> Reply<ReportConversationPage> {
     let report = Report::new(&state, &identity, params.request()).await?;
+    if params.export == Some(true) {
+        identity.require(Permission::DataExport)?;
+        state.audit_change(&identity, "export_report", "conversations").await?;
+    }
     Ok(Json(report.list(params).await?))
 }
 
@@ -162,12 +167,13 @@ struct SendReportRequest {}
 /// server accepted it.
 ///
 /// # Errors
-/// Returns `unknown_resource` if the schedule does not exist, and the errors of exporting its report.
+/// Returns `unknown_resource` if the schedule does not exist, `forbidden` if the caller lacks `settings:write` and could
+/// not save it, and the errors of exporting its report.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/report-schedules/{name}/send", tag = "reports", request_body = SendReportRequest,
     params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the `report_schedule` resource.")),
     responses((status = 200, body = ReportDelivery)),
-    extensions(("x-permission" = json!("settings:write")), ("x-audit" = json!("always: export_report")))
+    extensions(("x-permission" = json!("content:write | settings:write")), ("x-audit" = json!("always: export_report")))
 )]
 async fn send_scheduled_report(
     State(state): State<AppState>,
@@ -176,8 +182,8 @@ async fn send_scheduled_report(
     _: JsonBody<SendReportRequest>,
 ) -> Reply<ReportDelivery> {
     let schedule = Schedule::load(&state, tenant, &name).await?;
-    state
-        .audit_change(&admin.within(tenant), "export_report", &name)
-        .await?;
+    let identity = admin.within(tenant);
+    schedule.check_sender(&identity)?;
+    state.audit_change(&identity, "export_report", &name).await?;
     Ok(Json(schedule.send_now(now_ms()).await?))
 }

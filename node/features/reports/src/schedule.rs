@@ -13,10 +13,11 @@ use channels::email::notification::Notification;
 use engine::actors::sink::{Sink, Subscription};
 use engine::authorship::require_responsible;
 use engine::service::display_names;
+use engine::service::resource_checks::could_save;
 use engine::{AppState, query};
 use futures::future::BoxFuture;
-use policy::resources::{ReportSchedule, Resource, id_of};
-use protocol::access::Identity;
+use policy::resources::{Kind, ReportSchedule, Resource, id_of};
+use protocol::access::{Identity, Permission};
 use routing::command::Command;
 use routing::ids::{Millis, TenantId};
 use routing::settings::resources::{CheckpointSlot, ResourceVersion};
@@ -136,6 +137,15 @@ impl<'a> Schedule<'a> {
             revision: checkpoint.revision,
             last: serde_json::from_str(&checkpoint.content).ok(),
         })
+    }
+
+    /// Checks that `by` may send the report now, which needs `settings:write` or the access to save the schedule.
+    pub(crate) fn check_sender(&self, by: &Identity) -> Result<(), Problem> {
+        let kind = Kind::named(ReportSchedule::KIND).ok_or_else(Problem::internal)?;
+        match could_save(self.state, by, &kind, &self.stored) {
+            true => Ok(()),
+            false => Ok(by.require(Permission::SettingsWrite)?),
+        }
     }
 
     /// Returns the next attempt with its planned time, or `None` if the schedule is paused.

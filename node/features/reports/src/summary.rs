@@ -27,6 +27,10 @@ use crate::{layout, workload};
 /// The most revenue columns. Visitors can report orders in any currency.
 const CURRENCIES_MAX: usize = 30;
 const LIST_PAGE_MAX: usize = 100;
+/// The log version from which a filter can have alternatives. An earlier node would match no conversation.
+const ALTERNATIVES_SINCE: u16 = 2;
+/// The most values of one filter. Each is compared with every conversation of the period.
+const ALTERNATIVES_MAX: usize = 100;
 
 /// A validated request with its defaults filled in.
 pub(crate) struct Report<'a> {
@@ -59,6 +63,20 @@ impl<'a> Report<'a> {
         identity: &'a Identity,
         request: ReportRequest,
     ) -> Result<Self, Problem> {
+        let counts = request
+            .filters
+            .iter()
+            .map(|(_, keys)| keys.split(Selection::OR).count());
+        let most = counts.max().unwrap_or(0);
+        if most > ALTERNATIVES_MAX {
+            return Err(invalid(&format!("a filter can have at most {ALTERNATIVES_MAX} values")));
+        }
+        if most > 1 {
+            state
+                .backend
+                .require_version(identity.tenant, ALTERNATIVES_SINCE)
+                .await?;
+        }
         let period = Period::load(state, identity.tenant, &request.from, &request.to, request.time_zone).await?;
         let costs = match request.report {
             ReportKind::Business => state.resource(identity.tenant, Costs::NAME).await?,
@@ -204,7 +222,9 @@ impl<'a> Report<'a> {
         let goals = goals.into_iter().map(|(queue, goal)| (queue.to_string(), goal));
         let mut goals: BTreeMap<String, ServiceLevelGoal> = goals.collect();
         for (dimension, wanted) in &self.filters {
-            goals.retain(|key, _| *dimension != ReportDimension::Queue || key == wanted);
+            goals.retain(|key, _| {
+                *dimension != ReportDimension::Queue || wanted.split(Selection::OR).any(|one| one == key)
+            });
         }
         Ok(goals)
     }

@@ -4,6 +4,7 @@ mod fixture;
 mod insights;
 mod lists;
 mod numbers;
+mod saved;
 mod schedules;
 mod targets;
 mod workload;

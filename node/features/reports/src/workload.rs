@@ -83,7 +83,7 @@ fn kpi_query(selection: Selection) -> Result<ReportQuery, Problem> {
     for (dimension, key) in selection.filters {
         match dimension {
             ReportDimension::Agent => kpis.agent = Some(key.parse().map_err(|_| unsupported())?),
-            ReportDimension::Team => kpis.team = Some(key),
+            ReportDimension::Team if !key.contains(Selection::OR) => kpis.team = Some(key),
             _ => return Err(unsupported()),
         }
     }

@@ -485,11 +485,11 @@ pub async fn change(
     let identity = admin.clone().within(tenant);
     let change = |(at, change): (usize, ResourceChangeBody)| {
         let kind = find_kind(&change.kind).map_err(|problem| problem.at(format!("/changes/{at}/kind")))?;
-        let permission = match DisplayName::target(&change.name) {
-            Ok(target) if kind.word == DisplayName::KIND => DisplayName::permission_for(&target),
-            _ => kind.write_permission,
+        let requirement = match DisplayName::target(&change.name) {
+            Ok(target) if kind.word == DisplayName::KIND => DisplayName::requirement_for(&target),
+            _ => kind.write_requirement(),
         };
-        let permitted = identity.require(permission);
+        let permitted = identity.check(requirement);
         permitted.map_err(|denied| Problem::from(denied).at(format!("/changes/{at}/kind")))?;
         let content = change.resource.map(|AnyResource(value)| {
             let tree = json_tree(value.to_string().as_bytes()).map_err(|_| Problem::internal())?;

@@ -18,12 +18,18 @@ pub struct Selection {
     pub from_ms: Millis,
     /// The end of the period in Unix milliseconds, exclusive.
     pub until_ms: Millis,
-    /// The keys that a conversation must all have. A key is an ID, a name, or empty for "none".
+    /// The keys that a conversation must all have. A key is an ID, a name, or empty for "none". It can
+    /// list alternatives, separated by [`Self::OR`].
     pub filters: Vec<(ReportDimension, String)>,
     /// The queues that the caller may see.
     pub queues: QueueScope,
     /// What the conversations cost.
     pub costs: CostRates,
+}
+
+impl Selection {
+    /// Separates the alternatives of a filter, from log version 2. The peer format has one string for each filter.
+    pub const OR: char = '\0';
 }
 
 /// The parts of a conversation's cost, in currency units.
@@ -120,7 +126,9 @@ impl Context {
         is_visible
             && self.selection.filters.iter().all(|(dimension, wanted)| {
                 let mut has_key = false;
-                self.for_each_key(facts, *dimension, sample, |key| has_key |= key == wanted);
+                self.for_each_key(facts, *dimension, sample, |key| {
+                    has_key |= wanted.split(Selection::OR).any(|one| one == key);
+                });
                 has_key
             })
     }

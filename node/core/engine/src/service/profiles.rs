@@ -1,6 +1,9 @@
-//! The names and pictures under which agents appear to customers, and their personal canned responses and signatures.
+//! The names and pictures under which agents appear to customers, and their personal canned responses, signatures
+//! and saved reports.
 //!
 //! A profile is a record. Its picture is a small `data:` URL, so it needs no file storage or cleanup.
+
+use std::collections::BTreeMap;
 
 use policy::resources::CannedResponse;
 use protocol::access::Viewer;
@@ -20,6 +23,9 @@ pub const PERSONAL_RESPONSES: Collection<Vec<PersonalCannedResponse>> = Collecti
 
 /// Each agent's email signature in Markdown, by agent ID. [`AppState::remove_agent`] deletes it too.
 pub const SIGNATURES: Collection<String> = Collection::new("agents.signatures");
+
+/// The paths of each member's saved reports by name, by agent ID. [`AppState::remove_agent`] deletes them too.
+pub const SAVED_REPORTS: Collection<BTreeMap<String, String>> = Collection::new("agents.saved_reports");
 
 /// A canned response that only its author sees.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

@@ -10,7 +10,7 @@ use axum::http::StatusCode;
 use futures::future::BoxFuture;
 use policy::resources::{
     AiTool, AutomationAction, AutomationRule, Bot, Campaign, ChannelAccount, DisplayName, Flow, Integration, Kind,
-    LlmProvider, Macro, McpServer, Resource, ResourceScope, Secret, Stream, VoiceLine, Webhook,
+    LlmProvider, Macro, McpServer, ReportSchedule, Resource, ResourceScope, Secret, Stream, VoiceLine, Webhook,
 };
 use protocol::access::{Identity, IdentityKind, Permission};
 use protocol::weak_secret::{WeakSecret, check_inbound_secret};
@@ -60,7 +60,10 @@ pub fn check<'a>(
 ) -> BoxFuture<'a, Result<(), Problem>> {
     Box::pin(async move {
         check_scope(state, by, changes).await?;
-        check_scope(state, by, &renamed(by, changes)?).await?;
+        let targets = renamed(by, changes)?;
+        check_scope(state, by, &targets).await?;
+        check_schedules(state, by, changes).await?;
+        check_schedules(state, by, &targets).await?;
         check_access(by, changes)?;
         check_automation(by, changes)?;
         check_bots(state, by.tenant, changes).await?;
@@ -82,7 +85,7 @@ fn renamed(by: &Identity, changes: &[ResourceChange]) -> Result<Vec<ResourceChan
         }
         let target = DisplayName::target(&change.resource.name)
             .map_err(|detail| Problem::invalid("invalid_value", format!("/changes/{index}/name"), detail))?;
-        by.require(DisplayName::permission_for(&target))?;
+        by.check(DisplayName::requirement_for(&target))?;
         targets.push(ResourceChange {
             resource: target,
             expected: None,
@@ -93,7 +96,7 @@ fn renamed(by: &Identity, changes: &[ResourceChange]) -> Result<Vec<ResourceChan
 }
 
 /// Returns whether `by` has the access that saving this version of a resource requires.
-pub(crate) fn could_save(by: &Identity, kind: &Kind, stored: &ResourceVersion) -> bool {
+pub fn could_save(state: &AppState, by: &Identity, kind: &Kind, stored: &ResourceVersion) -> bool {
     let changes = [ResourceChange {
         resource: stored.resource.clone(),
         expected: None,
@@ -102,10 +105,52 @@ pub(crate) fn could_save(by: &Identity, kind: &Kind, stored: &ResourceVersion) -
             needs: Vec::new(),
         }),
     }];
-    by.has(kind.write_permission)
+    by.check(kind.write_requirement()).is_ok()
+        && changed::<ReportSchedule>(&changes)
+            .into_values()
+            .flatten()
+            .all(|schedule| may_address(state, by, &schedule))
         && (by.queues.is_all() || kind.scope == ResourceScope::Shared)
         && check_access(by, &changes).is_ok()
         && check_automation(by, &changes).is_ok()
+}
+
+/// Returns whether `by` may send reports to all recipients. Only `settings:write` reaches people who are not active members.
+fn may_address(state: &AppState, by: &Identity, schedule: &ReportSchedule) -> bool {
+    if by.has(Permission::SettingsWrite) {
+        return true;
+    }
+    let metadata = state.backend.metadata();
+    schedule.recipients.iter().all(|address| {
+        let member = metadata.accounts.by_email(by.tenant, address);
+        member.is_some_and(|(agent, _)| !metadata.is_disabled(by.tenant, agent))
+    })
+}
+
+/// Checks that a caller without `settings:write` changes only report schedules that stay among members.
+async fn check_schedules(state: &AppState, by: &Identity, changes: &[ResourceChange]) -> Result<(), Problem> {
+    if by.has(Permission::SettingsWrite) {
+        return Ok(());
+    }
+    for (name, schedule) in changed::<ReportSchedule>(changes) {
+        by.require(Permission::ReportsRead)?;
+        let (id, version) = (policy::resources::id_of::<ReportSchedule>(&name), None);
+        let stored = state.query(by.tenant, crate::query::Resource { id, version }).await?;
+        // Its author must be able to remove a recipient who has left.
+        let of_another = stored.filter(|stored| stored.by != by.principal());
+        let before = of_another.and_then(|stored| serde_json::from_str::<ReportSchedule>(stored.body.as_deref()?).ok());
+        if before.is_some_and(|before| !may_address(state, by, &before)) {
+            return Err(Problem::forbidden(
+                "changing a schedule that has recipients who are not members requires the `settings:write` permission",
+            ));
+        }
+        if schedule.is_some_and(|schedule| !may_address(state, by, &schedule)) {
+            let detail = "without the `settings:write` permission, every recipient must be a member of the workspace";
+            let problem = Problem::unprocessable("invalid_value", detail);
+            return Err(locate(problem, changes, ReportSchedule::KIND, &name, "/recipients"));
+        }
+    }
+    Ok(())
 }
 
 /// Checks that the caller may read resources of `kind`, given the queues that their teams limit them to.
@@ -157,7 +202,7 @@ struct ListedQueues {
 fn check_access(by: &Identity, changes: &[ResourceChange]) -> Result<(), Problem> {
     for change in changes {
         let kind = change.resource.kind.as_str();
-        if kind == policy::resources::ReportSchedule::KIND && change.content.is_some() {
+        if kind == ReportSchedule::KIND && change.content.is_some() {
             by.require(Permission::ReportsRead)?;
         }
         // Whoever chooses a destination can read the conversations that are sent there. A flow's steps have their own.

@@ -1,4 +1,4 @@
-use protocol::access::Permission;
+use protocol::access::{Permission, Requirement};
 use routing::limits::NAME_MAX_BYTES;
 use routing::settings::resources::{DISPLAY_NAME_KIND, ResourceId};
 use serde::{Deserialize, Serialize};
@@ -93,12 +93,14 @@ impl DisplayName {
         })
     }
 
-    /// Returns the permission that renaming `target` requires.
-    pub fn permission_for(target: &ResourceId) -> Permission {
+    /// Returns what renaming `target` requires.
+    pub fn requirement_for(target: &ResourceId) -> Requirement {
         if target.kind == Self::API_KEY_KIND {
-            return Permission::SecurityWrite;
+            return Requirement::any_of(&[Permission::SecurityWrite]);
         }
-        Kind::named(&target.kind).map_or(Permission::SettingsWrite, |kind| kind.write_permission)
+        Kind::named(&target.kind).map_or(Requirement::any_of(&[Permission::SettingsWrite]), |kind| {
+            kind.write_requirement()
+        })
     }
 }
 

@@ -110,3 +110,34 @@ async fn numbers_follow_the_queue_scope_and_lists_also_need_read_access() {
         assert_eq!(counts, json!(expected), "{scopes:?} {team:?}");
     }
 }
+
+#[tokio::test]
+async fn a_list_of_values_selects_any_of_them_and_different_filters_must_all_match() {
+    let fixture = Fixture::new().await;
+    fixture.add_history().await;
+    let both = format!("agents={},{}", testing::AIKO, testing::BERT);
+    for (filters, expected) in [
+        (both.clone(), 3),
+        (format!("{both}&row={}", testing::BERT), 1),
+        (format!("{both}&tags=vip,unused"), 1),
+        ("tags=vip,refund".to_owned(), 2),
+        ("tag=vip,refund".to_owned(), 0),
+    ] {
+        let list = fixture
+            .get(&format!("conversations?by=agent&metric=created&{filters}"))
+            .await;
+        assert_eq!(list["total"], expected, "{filters}");
+    }
+    let workload = fixture
+        .get_as(&testing::supervisor(), "summary?report=workload&teams=front,back")
+        .await;
+    assert_eq!(workload.problem(), (400, "bad_parameter"));
+}
+
+#[tokio::test]
+async fn exporting_a_list_needs_the_permission_to_export() {
+    let (fixture, route) = (Fixture::new().await, "conversations?metric=created&export=true");
+    let key = fixture.rig.api_key(&[ReportsRead, ConversationsRead]).await;
+    assert_eq!(fixture.get_as(&key, route).await.problem(), (403, "forbidden"));
+    fixture.get(route).await;
+}

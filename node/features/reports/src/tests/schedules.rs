@@ -165,3 +165,40 @@ async fn a_schedule_sends_nothing_after_its_author_loses_access() {
     assert_eq!(fixture.step(fixture.due_ms() + DAY_MS).await, "failed");
     assert_eq!(emails.len(), 1);
 }
+
+#[tokio::test]
+async fn a_supervisor_schedules_reports_only_for_members() {
+    use engine::metadata::accounts::AccountCommand;
+    use protocol::access::Permission::{ContentWrite, ReportsRead};
+
+    let (fixture, _, emails) = setup().await;
+    let (rig, base) = (&fixture.rig, format!("/v1/admin/tenants/{OWN_TENANT}"));
+    let account = rig.state.update_account(OWN_TENANT, testing::AIKO, |account| {
+        account.email = Some("aiko@shop.example".to_owned());
+        Ok(())
+    });
+    account.await.unwrap();
+    let key = rig.api_key(&[ContentWrite, ReportsRead]).await;
+    let put = async |name: &str, to: &str| {
+        let path = format!("{base}/resources/report_schedule/{name}");
+        let schedule = json!({
+            "report": "agents", "frequency": "daily", "time_zone": "UTC", "recipients": [to], "mailbox": "help",
+        });
+        rig.call("PUT", &path, &key, schedule).await
+    };
+    let send = async |name: &str| {
+        let path = format!("{base}/report-schedules/{name}/send");
+        rig.post(&path, &key, json!({})).await
+    };
+    assert_eq!(put("Mine", "me@example.org").await.problem(), (422, "invalid_value"));
+    assert_eq!(put("Daily", "aiko@shop.example").await.problem(), (403, "forbidden"));
+    assert_eq!(send("Daily").await.problem(), (403, "forbidden"));
+    put("Mine", "Aiko@shop.example").await.ok();
+    assert_eq!(send("Mine").await.ok()["status"], "sent");
+
+    let remove = AccountCommand::RemoveAccount { agent: testing::AIKO };
+    rig.state.change_accounts(OWN_TENANT, remove).await.unwrap();
+    let schedule = Schedule::load(&rig.state, OWN_TENANT, "Mine").await.unwrap();
+    assert_eq!(schedule.send_now(fixture.due_ms()).await.unwrap_err().code, "forbidden");
+    assert_eq!(emails.len(), 1);
+}

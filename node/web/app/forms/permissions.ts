@@ -21,7 +21,6 @@ const WRITE_PERMISSIONS: Partial<Record<Kind, Permission[]>> = {
   llm_provider: WITH_DESTINATION,
   macro: ["content:write"],
   mcp_server: WITH_DESTINATION,
-  report_schedule: ["settings:write", "reports:read"],
   retention_policy: ["data:erase"],
   retention_rule: ["data:erase"],
   role: ["members:write"],
@@ -54,6 +53,10 @@ export function useCanWrite(kind: Kind, saved?: unknown): boolean {
   const hasQueuesField = kind === "canned_response" || kind === "disposition";
   const listed = (hasQueuesField && (saved as { queues?: string[] } | undefined)?.queues) || [];
   const isInScope = all_queues || (OPEN_TO_TEAMS.includes(kind) && listed.every((queue) => own?.includes(queue)));
+  if (kind === "report_schedule") {
+    const has = (permission: Permission) => permissions.includes(permission);
+    return isInScope && has("reports:read") && (has("settings:write") || has("content:write"));
+  }
   const needed = WRITE_PERMISSIONS[kind] ?? ["settings:write"];
   return isInScope && needed.every((permission) => permissions.includes(permission));
 }

@@ -32,6 +32,7 @@ interface AgentSheetProps {
 export function AgentSheet({ agent, now, onOpen, onClose }: AgentSheetProps) {
   const { data, error, refetch } = useWatchedQuery(agentConversations(agent.id));
   const manages = useCan("conversations:manage");
+  const readsMembers = useCan("members:read");
   const isBot = useNames().member(agent.id)?.bot;
   return (
     <Sheet isOpen title={agent.name} className={styles.sheet} onOpenChange={onClose}>
@@ -47,6 +48,16 @@ export function AgentSheet({ agent, now, onOpen, onClose }: AgentSheetProps) {
           <LinkButton size="sm" href={`/inbox/all?assignee=${agent.id}`}>
             {t("live.agents.inInbox")}
           </LinkButton>
+          {readsMembers && !isBot && (
+            <LinkButton size="sm" href={`/settings/people/${agent.id}`}>
+              {t("live.agents.settings")}
+            </LinkButton>
+          )}
+          {!isBot && (
+            <LinkButton size="sm" href={`/reports/agents?agent=${agent.id}`}>
+              {t("live.agents.report")}
+            </LinkButton>
+          )}
         </div>
       </div>
       {!data && (error ? <ErrorState compact error={error} onRetry={refetch} /> : <SkeletonRows count={2} />)}

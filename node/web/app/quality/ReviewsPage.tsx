@@ -5,6 +5,7 @@ import { type Column, SettingsPage } from "@/forms";
 import { t } from "@/i18n";
 import { LinkButton } from "@/ui";
 import { ReviewStatusBadge, ScoreBadge } from "./badges";
+import { DownloadReviews } from "./DownloadReviews";
 import { AgentFilter, ConversationTable, useListLocation } from "./lists";
 import { useReviews } from "./queries";
 import { ReviewScreen } from "./ReviewScreen";
@@ -17,7 +18,8 @@ function ReviewList({ list }: Props) {
   const { agent } = useListLocation();
   const { agentName } = useNames();
   const showsReport = useCan("reports:read") && list === "reviews";
-  const result = useReviews({ status: STATUSES[list], agent: list === "mine" ? me : agent });
+  const filter = { status: STATUSES[list], agent: list === "mine" ? me : agent };
+  const result = useReviews(filter);
   const columns: Column<Schemas["ReviewSummary"]>[] =
     list === "queue"
       ? [{ label: t("quality.rule"), cell: ({ rule }) => rule }]
@@ -39,7 +41,17 @@ function ReviewList({ list }: Props) {
     <LinkButton href="/quality/conversations">{t("quality.pick")}</LinkButton>
   );
   return (
-    <SettingsPage wide actions={showsReport && report}>
+    <SettingsPage
+      wide
+      actions={
+        list !== "queue" && (
+          <>
+            {showsReport && report}
+            <DownloadReviews filter={filter} />
+          </>
+        )
+      }
+    >
       {list !== "mine" && <AgentFilter />}
       <ConversationTable
         result={result}

@@ -3,6 +3,7 @@ import { useState } from "react";
 import { t } from "@/i18n";
 import { Badge, humanize, Panel, Select } from "@/ui";
 import { ConversationList, type Listed } from "./ConversationList";
+import { DownloadConversations } from "./DownloadConversations";
 import { useReportConversations } from "./queries";
 import styles from "./Reports.module.css";
 import { useReportUrl } from "./useReportUrl";
@@ -36,7 +37,12 @@ export function Comments() {
     <Panel
       title={t("reports.comments")}
       meta={result.data?.pages[0]?.total}
-      action={<Select size="sm" aria-label={t("reports.show")} items={items} value={metric} onChange={setMetric} />}
+      action={
+        <div className={styles.actions}>
+          <Select size="sm" aria-label={t("reports.show")} items={items} value={metric} onChange={setMetric} />
+          <DownloadConversations query={{ ...query, metric }} />
+        </div>
+      }
     >
       <ConversationList
         result={result}

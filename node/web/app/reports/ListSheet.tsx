@@ -5,6 +5,7 @@ import { t } from "@/i18n";
 import { Badge, Banner, Select, Sheet, StatusBadge } from "@/ui";
 import { Answers, Scores } from "./Comments";
 import { ConversationList, type Listed } from "./ConversationList";
+import { DownloadConversations } from "./DownloadConversations";
 import { formatPeriod, formatValue, pointLabels } from "./format";
 import { IntervalTable } from "./IntervalTable";
 import type { Metric, Summary } from "./model";
@@ -129,15 +130,18 @@ function Conversations({ summary, metric }: ListProps) {
       </Reading>
       <div className={styles.listHeader}>
         <span role="status">{total !== undefined && t("reports.conversations", { count: total })}</span>
-        {metric.unit !== "count" && (
-          <Select
-            size="sm"
-            aria-label={t("reports.order")}
-            items={ORDERS.map((id) => ({ id, label: t(`reports.order.${id}`) }))}
-            value={order}
-            onChange={setOrder}
-          />
-        )}
+        <div className={styles.actions}>
+          {metric.unit !== "count" && (
+            <Select
+              size="sm"
+              aria-label={t("reports.order")}
+              items={ORDERS.map((id) => ({ id, label: t(`reports.order.${id}`) }))}
+              value={order}
+              onChange={setOrder}
+            />
+          )}
+          <DownloadConversations query={{ ...params, order }} metric={isFeedback ? undefined : metric} />
+        </div>
       </div>
       <ConversationList
         result={result}

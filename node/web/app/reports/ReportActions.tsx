@@ -2,7 +2,7 @@ import { useMutation } from "@tanstack/react-query";
 import { BookOpen, CalendarClock, ChartLine, Code, Download, Printer, Table2 } from "lucide-react";
 import { useState } from "react";
 import { saveFile } from "@/contacts/actions";
-import { apiFetch, errorMessage } from "@/data";
+import { apiFetch, errorMessage, nextStep } from "@/data";
 import { CopyField, useCanWrite } from "@/forms";
 import { t } from "@/i18n";
 import {
@@ -80,8 +80,16 @@ export function ExportMenu({ summary }: { summary: Summary }) {
             {t("ui.print")}
           </MenuItem>
           <MenuSeparator />
-          {canSchedule && (
+          {canSchedule ? (
             <MenuItem id="schedule" icon={CalendarClock} href={`/reports/schedules/new?${toSearch(query)}`}>
+              {t("reports.export.schedule")}
+            </MenuItem>
+          ) : (
+            <MenuItem
+              id="schedule"
+              icon={CalendarClock}
+              onAction={() => toast(t("reports.schedule.forbidden", { next: nextStep() }))}
+            >
               {t("reports.export.schedule")}
             </MenuItem>
           )}

@@ -8,6 +8,7 @@ import { ListSheet } from "./ListSheet";
 import type { Summary } from "./model";
 import { useSummary } from "./queries";
 import { Definitions, ExportMenu } from "./ReportActions";
+import { SaveReport } from "./SavedReports";
 import { Toolbar } from "./Toolbar";
 import { Trend } from "./Trend";
 import { useReportUrl } from "./useReportUrl";
@@ -24,6 +25,7 @@ export function ReportPage() {
     <>
       {result.isPlaceholderData && <Spinner />}
       <Definitions terms={[...result.data.metrics, { label: t("reports.counting"), definition: counting }]} />
+      <SaveReport />
       <ExportMenu summary={result.data} />
     </>
   );

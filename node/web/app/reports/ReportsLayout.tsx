@@ -1,6 +1,7 @@
 import { useMatch, useNavigate } from "@tanstack/react-router";
 import {
   BookDashed,
+  Bookmark,
   Bot,
   CalendarCheck,
   CalendarClock,
@@ -35,8 +36,9 @@ import { CostsPage } from "./CostsPage";
 import { ChurnRiskPage } from "./insights/ChurnRiskPage";
 import { ContentGapsPage } from "./insights/ContentGapsPage";
 import { TopicsPage } from "./insights/TopicsPage";
-import { DIMENSIONS } from "./model";
+import { DIMENSIONS, LISTS } from "./model";
 import { ReportPage } from "./ReportPage";
+import { useSavedReports } from "./SavedReports";
 import { SchedulesPage } from "./SchedulesPage";
 
 const PAGES = [
@@ -72,7 +74,16 @@ const SPECIAL_PAGES: Record<string, () => ReactElement> = {
 };
 
 /** The URL parameters that carry over from one report to another. */
-const SHARED = new Set(["period", "from", "to", "compare", "time_zone", "columns", ...DIMENSIONS]);
+const SHARED = new Set([
+  "period",
+  "from",
+  "to",
+  "compare",
+  "time_zone",
+  "columns",
+  ...DIMENSIONS,
+  ...Object.values(LISTS),
+]);
 
 /** The navigation and the current page of Reports. A phone shows one of the two at a time. */
 export function ReportsLayout(): ReactElement {
@@ -90,6 +101,7 @@ export function ReportsLayout(): ReactElement {
   };
   const pages = PAGES.filter(({ id, group }) => allowed[id] ?? (canManage || group !== "manage"));
   const page = pages.find((page) => page.id === id);
+  const saved = useSavedReports();
   const isListed = useIsListed();
   const listed = pages.filter((one) => one === page || isListed(one));
   useEffect(() => {
@@ -113,6 +125,17 @@ export function ReportsLayout(): ReactElement {
         <nav aria-label={t("shell.nav.reports")} className={styles.nav}>
           <Heading className={styles.title}>{t("shell.nav.reports")}</Heading>
           <div className={styles.groups}>
+            {saved.length > 0 && (
+              <div>
+                <h2 className={styles.group}>{t("reports.group.saved")}</h2>
+                {saved.map(({ name, path }) => (
+                  <Link key={name} href={path} className={styles.link}>
+                    <Bookmark />
+                    <span className="truncate">{name}</span>
+                  </Link>
+                ))}
+              </div>
+            )}
             {[...Map.groupBy(listed, ({ group }) => group)].map(([group, members]) => (
               <div key={group}>
                 <h2 className={styles.group}>{t(`reports.group.${group}`)}</h2>

@@ -1,4 +1,4 @@
-import { namedChoices, useResources } from "@/data";
+import { namedChoices, nextStep, useCan, useResources } from "@/data";
 import { browserZone, timeZones } from "@/data/period";
 import {
   Advanced,
@@ -15,9 +15,10 @@ import {
   useResourceList,
 } from "@/forms";
 import { apiLanguage, nativeName, t } from "@/i18n";
+import { usePageLocation } from "@/navigation/location";
 import { Banner, Card, Checkbox, channelLabel, LinkButton, Select, TextField } from "@/ui";
 import { Delivery, LastDelivery } from "./Delivery";
-import { CHANNELS, DIMENSIONS, dimensionsOf, oneOf, REPORTS } from "./model";
+import { CHANNELS, DIMENSIONS, dimensionsOf, LISTS, oneOf, REPORTS } from "./model";
 
 type Schedule = Resource<"report_schedule">;
 type Choice = { id: string; label: string };
@@ -89,6 +90,9 @@ function ScheduleFields({
   const { report, frequency, time_zone } = form.value;
   const tags = namedChoices("tag", useResources("tag").data);
   const any = { isOptional: true, placeholder: t("reports.schedule.all") };
+  const isAdministrator = useCan("settings:write");
+  const { search } = usePageLocation();
+  const dropsFilters = !saved && Object.values(LISTS).some((list) => list && search.has(list));
   const groupings = dimensionsOf(report).map((id) => ({ id, label: t(`reports.by.${id}`) }));
   return (
     <>
@@ -96,14 +100,17 @@ function ScheduleFields({
         <Banner
           tone="warning"
           action={
-            <LinkButton size="sm" href="/settings/email">
-              {t("reports.schedule.connect")}
-            </LinkButton>
+            isAdministrator && (
+              <LinkButton size="sm" href="/settings/email">
+                {t("reports.schedule.connect")}
+              </LinkButton>
+            )
           }
         >
-          {t("reports.schedule.mailbox.missing")}
+          {t("reports.schedule.mailbox.missing")} {!isAdministrator && nextStep()}
         </Banner>
       )}
+      {dropsFilters && <Banner tone="warning">{t("reports.schedule.oneValue")}</Banner>}
       <Card>
         {nameField}
         <Select
@@ -113,7 +120,7 @@ function ScheduleFields({
         />
         <ListField
           label={t("reports.schedule.recipients")}
-          description={t("reports.schedule.recipients.hint")}
+          description={t(isAdministrator ? "reports.schedule.recipients.hint" : "reports.schedule.recipients.members")}
           {...form.field("recipients")}
         />
         <FieldRow>

@@ -19,7 +19,7 @@ import {
 } from "@/ui";
 import { isDate } from "@/workforce/calendar";
 import { formatPeriod } from "./format";
-import { CHANNELS, COMPARISONS, type Dimension, dimensionsOf, type Summary } from "./model";
+import { CHANNELS, COMPARISONS, type Dimension, dimensionsOf, LISTS, type Summary } from "./model";
 import styles from "./Reports.module.css";
 import { useReportUrl } from "./useReportUrl";
 
@@ -68,7 +68,11 @@ export function Toolbar({ summary, dimensions, children }: ToolbarProps) {
           onChange={(compare) => go({ compare })}
         />
       )}
-      <Filters summary={summary} dimensions={dimensions ?? dimensionsOf(report)} />
+      <Filters
+        summary={summary}
+        dimensions={dimensions ?? dimensionsOf(report)}
+        takesLists={!dimensions && report !== "workload"}
+      />
       <Picker
         label={t("reports.timeZone")}
         items={timeZones(timeZone)}
@@ -117,7 +121,14 @@ function DatesDialog({ onClose }: { onClose: () => void }) {
   );
 }
 
-function Filters({ summary, dimensions }: { summary?: Summary; dimensions: readonly Dimension[] }) {
+interface FiltersProps {
+  summary?: Summary;
+  dimensions: readonly Dimension[];
+  /** Whether a second value of a dimension is added to the first, instead of replacing it. */
+  takesLists: boolean;
+}
+
+function Filters({ summary, dimensions, takesLists }: FiltersProps) {
   const { query, go } = useReportUrl();
   const directory = useDirectory().data;
   const named = (kind: string, items?: readonly { name: string }[]) =>
@@ -140,28 +151,43 @@ function Filters({ summary, dimensions }: { summary?: Summary; dimensions: reado
       section,
     }));
   });
-  const active = dimensions.filter((dimension) => query[dimension] != null);
-  const idOf = (dimension: Dimension) => `${dimension}:${query[dimension]}`;
-  function select(id: string) {
-    const colon = id.indexOf(":");
-    go({ [id.slice(0, colon)]: id.slice(colon + 1) });
+  const listOf = (dimension: Dimension) => (takesLists ? LISTS[dimension] : undefined);
+  function keysOf(dimension: Dimension): string[] {
+    const [one, list] = [query[dimension], listOf(dimension)];
+    return one != null ? [one] : ((list && query[list]?.split(",")) ?? []);
   }
+  function toggle(dimension: Dimension, key: string) {
+    const [before, list] = [keysOf(dimension), listOf(dimension)];
+    const keys = before.includes(key) ? before.filter((other) => other !== key) : [...before, key];
+    if (list && keys.length > 1 && !keys.some((one) => one.includes(","))) {
+      go({ [dimension]: undefined, [list]: keys.join(",") });
+    } else {
+      go({ [dimension]: keys.at(-1) });
+    }
+  }
+  function select(id: string) {
+    const dimension = dimensions.find((one) => id.startsWith(`${one}:`));
+    if (dimension) toggle(dimension, id.slice(dimension.length + 1));
+  }
+  const active = dimensions.flatMap((dimension) =>
+    keysOf(dimension).map((key) => ({ dimension, key, id: `${dimension}:${key}` })),
+  );
   return (
     <>
-      <Picker label={t("reports.filter")} items={items} selected={active.map(idOf)} onSelect={select}>
+      <Picker label={t("reports.filter")} items={items} selected={active.map(({ id }) => id)} onSelect={select}>
         <Button size="sm" icon={ListFilter} className="no-print">
           {t("reports.filter")}
         </Button>
       </Picker>
-      {active.map((dimension) => {
+      {active.map(({ dimension, key, id }) => {
         const isId = dimension === "agent" || dimension === "queue";
-        const fallback = query[dimension] ? (isId ? t("common.unknown") : query[dimension]) : t("common.none");
-        const label = items.find(({ id }) => id === idOf(dimension))?.label ?? fallback;
+        const fallback = key ? (isId ? t("common.unknown") : key) : t("common.none");
+        const label = items.find((item) => item.id === id)?.label ?? fallback;
         return (
           <Tag
-            key={dimension}
+            key={id}
             isPlain
-            onRemove={() => go({ [dimension]: undefined })}
+            onRemove={() => toggle(dimension, key)}
           >{`${t(`reports.by.${dimension}`)}: ${label}`}</Tag>
         );
       })}

@@ -49,3 +49,12 @@ export function hasList(report: ReportKind, metric: Metric, number?: Schemas["Re
   if (report !== "workload") return Boolean(number?.conversations);
   return metric.unit === "duration" ? Boolean(number?.value) : number?.value != null;
 }
+
+/** The parameters that take several values of a dimension, separated by commas. */
+export const LISTS: Partial<Record<string, "agents" | "teams" | "queues" | "channels" | "tags">> = {
+  agent: "agents",
+  team: "teams",
+  queue: "queues",
+  channel: "channels",
+  tag: "tags",
+};

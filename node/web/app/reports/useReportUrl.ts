@@ -1,7 +1,7 @@
 import { useNavigate } from "@tanstack/react-router";
 import { browserZone, datesOf, isTimeZone, PERIODS } from "@/data/period";
 import { usePageLocation } from "@/navigation/location";
-import { COMPARISONS, dimensionsOf, INTERVALS, oneOf, REPORTS, type ReportQuery } from "./model";
+import { COMPARISONS, dimensionsOf, INTERVALS, LISTS, oneOf, REPORTS, type ReportQuery } from "./model";
 
 /** New values of URL parameters. `undefined` removes one. */
 type Changes = Record<string, string | number | undefined>;
@@ -22,11 +22,18 @@ export function useReportUrl() {
     interval: oneOf(INTERVALS, search.get("interval")),
     by: oneOf(dimensionsOf(report), search.get("by")),
   };
-  for (const dimension of dimensionsOf(report)) query[dimension] = search.get(dimension) ?? undefined;
+  for (const dimension of dimensionsOf(report)) {
+    query[dimension] = search.get(dimension) ?? undefined;
+    const list = LISTS[dimension];
+    if (list && report !== "workload") query[list] = search.get(list) ?? undefined;
+  }
 
   function href(changes: Changes): string {
     const next = new URLSearchParams(search);
     for (const [name, value] of Object.entries(changes)) {
+      // One value of a dimension replaces a list of them.
+      const list = LISTS[name];
+      if (list && !(list in changes)) next.delete(list);
       if (value === undefined) next.delete(name);
       else next.set(name, String(value));
     }

@@ -22,7 +22,7 @@ test("task 22: find last month's conversation by words, date, agent and tag", as
   await expect(hits).toHaveCount(4);
   await expect(hits.locator("mark").first()).toContainText("cracked");
 
-  await page.getByRole("button", { name: "Date" }).click();
+  await page.getByRole("button", { name: "Date started" }).click();
   await page.getByRole("button", { name: "Last month" }).click();
   await expect(hits).toHaveCount(3);
   await checkScreen(page, "search");

@@ -1,8 +1,9 @@
 import { useQuery } from "@tanstack/react-query";
 import { useState } from "react";
+import { Link } from "react-aria-components";
 import { PersonalResponsesCard } from "@/composer/canned/lazy";
 import { SignatureDialog } from "@/composer/email/lazy";
-import { api, unwrap, useCan, useSession } from "@/data";
+import { api, unwrap, useAdministrators, useCan, useSession } from "@/data";
 import { t } from "@/i18n";
 import { Isolated } from "@/navigation/Isolated";
 import { PublicProfileCard } from "@/settings/people/PublicProfileCard";
@@ -40,6 +41,8 @@ function Security() {
 export function AccountPage() {
   const { name, email, isEmbedded, agent } = useSession();
   const meetsCustomers = useCan("conversations:handle");
+  const canRename = useCan("members:write");
+  const names = useAdministrators();
   const [isSigning, setSigning] = useState(false);
   usePageTitle(t("account.title"));
   return (
@@ -51,6 +54,13 @@ export function AccountPage() {
           <div>
             <strong>{name}</strong>
             <p>{email}</p>
+            <p className={styles.detail}>
+              {canRename ? (
+                <Link href={`/settings/people/${agent}`}>{t("account.rename")}</Link>
+              ) : (
+                t("account.askToRename", { names })
+              )}
+            </p>
           </div>
         </div>
         {meetsCustomers && <PublicProfileCard agent={agent} isOwn />}
@@ -71,6 +81,10 @@ export function AccountPage() {
           title={t("agent.notice.title")}
           description={t("account.notify.hint")}
           action={<LinkButton href="/account/notifications">{t("account.notify.change")}</LinkButton>}
+        />
+        <Card
+          title={t("account.display")}
+          description={t("account.displayHint", { zone: new Intl.DateTimeFormat().resolvedOptions().timeZone })}
         />
         {isEmbedded ? <Banner tone="neutral">{t("account.embedded")}</Banner> : <Security />}
       </div>

@@ -3,6 +3,7 @@ import { useMutation, useQuery } from "@tanstack/react-query";
 import { BellRing, Monitor, Smartphone } from "lucide-react";
 import { useState } from "react";
 import { notificationPermission } from "@/agent/alerts";
+import { AlertSettings } from "@/agent/NotificationsButton";
 import { canPush, enablePush, ownDevice, removeDevice } from "@/agent/push";
 import { ApiError, api, errorMessage, nextStep, queryClient, unwrap, useAdministrators } from "@/data";
 import { TimeZoneField } from "@/forms/TimeZoneField";
@@ -261,6 +262,9 @@ export function NotificationsPage() {
       <div className={account.page}>
         {preferences ? (
           <>
+            <Card title={t("account.notify.browser")} description={t("account.notify.browserHint")}>
+              <AlertSettings className={styles.alerts} />
+            </Card>
             <Devices preferences={preferences} />
             <Events preferences={preferences} save={save} />
             <Schedule preferences={preferences} save={save} />

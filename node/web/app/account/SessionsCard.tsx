@@ -8,14 +8,18 @@ import { Badge, Button, Card, ErrorState, formatDateTime, SkeletonRows } from "@
 import styles from "./AccountPage.module.css";
 import { ACCOUNT_KEY, useSteps } from "./useSteps";
 
+async function endSession(session: string): Promise<void> {
+  const result = await api.DELETE("/v1/me/sessions/{session}", { params: { path: { session } } });
+  // The session may have ended since the list was loaded.
+  if (result.response.status !== 404) await unwrap(result);
+}
+
 function SessionRow({ id, current, method, created_at_ms, address, user_agent }: Schemas["SessionSummary"]) {
   const steps = useSteps();
   const device = deviceName(user_agent) || t("account.unknownDevice");
   const time = formatDateTime(created_at_ms);
   async function revoke() {
-    const result = await api.DELETE("/v1/me/sessions/{session}", { params: { path: { session: id } } });
-    // The session may have ended since the list was loaded.
-    if (result.response.status !== 404) await unwrap(result);
+    await endSession(id);
     steps.finish(t("account.revoked"));
   }
   return (
@@ -47,8 +51,25 @@ export function SessionsCard() {
     queryFn: () => unwrap(api.GET("/v1/me/sessions")),
     staleTime: 0,
   });
+  const steps = useSteps();
+  async function endOthers() {
+    // A device may have signed in since the list was loaded.
+    const { sessions } = await unwrap(api.GET("/v1/me/sessions"));
+    for (const { id, current } of sessions) if (!current) await endSession(id);
+    steps.finish(t("account.othersEnded"));
+  }
   return (
-    <Card title={t("account.sessions")} description={t("account.sessionsHint")}>
+    <Card
+      title={t("account.sessions")}
+      description={t("account.sessionsHint")}
+      action={
+        data?.sessions.some(({ current }) => !current) && (
+          <Button isPending={steps.isPending} onPress={() => steps.run(endOthers)}>
+            {t("account.endOthers")}
+          </Button>
+        )
+      }
+    >
       {isPending && <SkeletonRows count={1} />}
       {error && <ErrorState compact error={error} onRetry={refetch} />}
       {data && (

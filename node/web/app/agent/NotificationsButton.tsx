@@ -66,7 +66,7 @@ export function NotificationsButton() {
       </span>
       <Popover label={t("agent.notice.title")} placement="bottom end" className={styles.popover}>
         <List close={() => setOpen(false)} />
-        <AlertSettings />
+        <AlertSettings className={styles.settings} />
       </Popover>
     </DialogTrigger>
   );
@@ -178,7 +178,8 @@ function Row({ kind, at_ms, title, context, detail, isRead, onPress }: RowProps)
   );
 }
 
-function AlertSettings() {
+/** The switches for this browser's sounds and notifications. */
+export function AlertSettings({ className }: { className?: string }) {
   const settings = useAlertSettings();
   const [permission, setPermission] = useState(notificationPermission);
   const setSound = (sound: boolean) => {
@@ -191,7 +192,7 @@ function AlertSettings() {
     setPermission(notificationPermission());
   };
   return (
-    <div className={styles.settings}>
+    <div className={className}>
       <Switch isSelected={settings.sound} onChange={setSound}>
         {t("agent.alerts.sound")}
       </Switch>

@@ -1,3 +1,4 @@
+import { useParams } from "@tanstack/react-router";
 import clsx from "clsx";
 import { ArrowLeft, Columns2, MessagesSquare, PanelLeftClose, PanelRight, SearchX } from "lucide-react";
 import { memo, type ReactNode, Suspense, useCallback, useDeferredValue, useEffect, useRef, useState } from "react";
@@ -30,6 +31,7 @@ import {
 import styles from "./Inbox.module.css";
 import { ROOM_FOR, useLayout } from "./layout";
 import { ResizablePane } from "./ResizablePane";
+import { rememberViewed } from "./views/recent";
 
 const ConversationPane = lazyPage(() => import("./pane/ConversationPane"), "ConversationPane");
 const SidePanel = lazyPage(() => withCatalogs(import("@/panel/SidePanel"), "explanation", "insights"), "SidePanel");
@@ -171,6 +173,13 @@ export function ConversationColumns({
   const active = columns.find((reference) => reference === focus.reference) ?? current ?? columns[0];
   const conversation = useConversationByNumber(active).data;
   usePageTitle(conversation ? `#${conversation.number} ${customerName(conversation)}` : viewName);
+
+  // Reading through Recently viewed must not move its rows.
+  const isInRecent = useParams({ strict: false }).view === "recent";
+  const viewed = isInRecent ? undefined : conversation?.conversation;
+  useEffect(() => {
+    if (viewed) rememberViewed(viewed);
+  }, [viewed]);
 
   useEffect(() => preloadOnInput(ConversationPane, SidePanel), []);
   const cobrowsing = useCobrowsing().find((session) => session.conversation === conversation?.conversation);

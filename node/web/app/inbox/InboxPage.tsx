@@ -1,5 +1,5 @@
 import { useNavigate, useParams, useSearch } from "@tanstack/react-router";
-import { BookmarkX, PanelLeft, Rows3, Table2 } from "lucide-react";
+import { BookmarkPlus, BookmarkX, PanelLeft, Rows3, Table2 } from "lucide-react";
 import { useEffect, useState } from "react";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
@@ -102,6 +102,15 @@ export function InboxPage() {
       icon: PanelLeft,
       shortcut: "[",
       run: toggleViews,
+    },
+    {
+      id: "inbox.newView",
+      label: t("inbox.views.new"),
+      keywords: t("inbox.keywords.newView"),
+      group: t("inbox.views.title"),
+      icon: BookmarkPlus,
+      searchOnly: true,
+      run: createView,
     },
   ]);
   useCommands([{ id: "inbox.layout", group: t("inbox.title"), ...layoutAction, run: toggleLayout }], !isPhone);

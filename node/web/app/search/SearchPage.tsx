@@ -4,14 +4,13 @@ import { useEffect, useEffectEvent, useState } from "react";
 import { useCan } from "@/data";
 import { t } from "@/i18n";
 import { FilterChips } from "@/inbox/filters/FilterChips";
-import { applyOverrides } from "@/inbox/filters/filter";
+import { applyOverrides, isSavable, type Overrides } from "@/inbox/filters/filter";
 import { SortMenu } from "@/inbox/filters/SortMenu";
 import { ViewDialog } from "@/inbox/views/ViewDialog";
 import { Button, EmptyState, PageHeader, SearchField, usePageTitle } from "@/ui";
 import { ContactResults } from "./ContactResults";
 import { ConversationResults } from "./ConversationResults";
-import { DateFilter } from "./DateFilter";
-import { type SearchParams, toFilter } from "./params";
+import { toFilter } from "./params";
 import styles from "./SearchPage.module.css";
 
 const TYPING_PAUSE_MS = 300;
@@ -42,9 +41,9 @@ function QueryField({ text, onSearch }: { text: string; onSearch: (text: string)
 export function SearchPage() {
   const params = useSearch({ from: "/app/search" });
   const navigate = useNavigate();
-  const change = (changed: SearchParams) =>
+  const change = (changed: Overrides) =>
     navigate({ to: "/search", search: applyOverrides({}, { ...params, ...changed }), replace: true });
-  const { text = "", from, to, ...conditions } = params;
+  const { text = "", ...conditions } = params;
   const filter = toFilter(params);
   const hasQuery = Object.keys(filter).length > 0;
   const canReadContacts = useCan("contacts:read");
@@ -53,8 +52,7 @@ export function SearchPage() {
   return (
     <>
       <PageHeader title={t("common.search")}>
-        {/* A view follows current work, so it has no fixed dates. */}
-        {hasQuery && !filter.number && !from && !to && (
+        {hasQuery && isSavable(filter) && (
           <Button size="sm" icon={BookmarkPlus} onPress={() => setSaving(true)}>
             {t("inbox.views.save")}
           </Button>
@@ -65,9 +63,7 @@ export function SearchPage() {
           <div className={styles.section}>
             <QueryField text={text} onSearch={(next) => change({ text: next })} />
             <div className={styles.filters}>
-              <FilterChips showUnset filter={conditions} onChange={change}>
-                <DateFilter range={{ from, to }} onChange={change} />
-              </FilterChips>
+              <FilterChips showUnset showDates filter={conditions} onChange={change} />
             </div>
           </div>
           {filter.text && canReadContacts && <ContactResults text={filter.text} />}

@@ -58,6 +58,7 @@ export function UserMenu() {
       id: `theme.${theme}`,
       label: t("shell.setTheme", { theme: t(`shell.theme.${theme}`) }),
       group,
+      keywords: t("shell.keywords.theme"),
       icon: THEME_ICONS[theme],
       run: () => usePreferences.setState({ theme }),
     })),

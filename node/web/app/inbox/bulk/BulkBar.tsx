@@ -8,11 +8,14 @@ import {
   Lock,
   type LucideIcon,
   MailOpen,
+  Merge,
   MessageSquareDot,
   OctagonAlert,
   Reply,
   RotateCcw,
   ShieldCheck,
+  Star,
+  StarOff,
   Tag,
   UserRound,
   Zap,
@@ -38,6 +41,7 @@ import {
   priorityLabel,
   toast,
 } from "@/ui";
+import { requestStar, useIsStarred } from "../views/stars";
 import styles from "./Bulk.module.css";
 import { runBulk } from "./run";
 import { type BulkAction, useBulk } from "./state";
@@ -46,7 +50,9 @@ import type { Selection } from "./useSelection";
 const ENDINGS = { resolve: { status: "resolved" }, spam: { spam: true } } as const;
 type Ending = keyof typeof ENDINGS;
 type PickerName = "assign" | "tag" | "snooze";
-const DIALOG_ICONS = { reply: Reply, note: Lock, macro: Zap };
+const DIALOG_ICONS = { reply: Reply, note: Lock, macro: Zap, merge: Merge };
+/** Duplicates come in small numbers, so a larger selection is a mistake. */
+const MERGED_MAX = 20;
 
 /** The actions for the selected conversations. */
 export function BulkBar({ selection }: { selection: Selection }) {
@@ -88,10 +94,27 @@ export function BulkBar({ selection }: { selection: Selection }) {
     toast.success(t(`inbox.done.${marking}`, { count: changed.length }), { undo });
   }
 
+  const starring = useIsStarred([...selection.selected.keys()]) ? "unstar" : "star";
+  const starIcon = starring === "star" ? Star : StarOff;
+  function star() {
+    const changes = conversations.map((conversation) => ({
+      conversation,
+      update: {},
+      request: { send: () => requestStar(conversation.conversation, starring === "star") },
+    }));
+    void runBulk(starring, changes, selection);
+  }
+
+  const areSetAside = conversations.every(({ status }) => status === "snoozed" || status === "pending");
+  const areSnoozed = conversations.every(({ status }) => status === "snoozed");
+  const wakeLabel = t(areSnoozed ? "conversation.action.unsnooze" : "conversation.action.markOpen");
+  const wake = () => run("reopen", { status: "open" });
+
   const canWrite = useCan("conversations:handle", "conversations:write");
   const hasMacros = Boolean(useResources("macro").data?.length);
-  const dialogs = (["reply", "note", "macro"] as const)
-    .filter((kind) => (kind === "macro" ? hasMacros : canWrite))
+  const canMerge = conversations.length > 1 && conversations.length <= MERGED_MAX && !areSpam && !areQuarantined;
+  const dialogs = (["reply", "note", "macro", "merge"] as const)
+    .filter((kind) => ({ reply: canWrite, note: canWrite, macro: hasMacros, merge: canMerge })[kind])
     .map((kind) => ({
       id: `inbox.bulk.${kind}`,
       label: t(`inbox.bulk.${kind}`, { count: conversations.length }),
@@ -124,6 +147,8 @@ export function BulkBar({ selection }: { selection: Selection }) {
     command("tag", t("inbox.bulk.tag"), Tag, () => setPicking("tag")),
     ...statusCommands,
     ...dialogs,
+    command("star", t(`conversation.action.${starring}`), starIcon, star),
+    ...(areSetAside ? [command("wake", wakeLabel, RotateCcw, wake)] : []),
     ...PRIORITIES.map((priority) => {
       const action = t("conversation.command.priority", { name: priorityLabel(priority) });
       return { ...command(`priority.${priority}`, action, Flag, () => run("update", { priority })), searchOnly: true };
@@ -206,7 +231,10 @@ export function BulkBar({ selection }: { selection: Selection }) {
                 {label}
               </MenuItem>
             ))}
-            {dialogs.length > 0 && <MenuSeparator />}
+            <MenuItem icon={starIcon} onAction={star}>
+              {t(`conversation.action.${starring}`)}
+            </MenuItem>
+            <MenuSeparator />
             <MenuSection title={t("inbox.filter.priority")}>
               {PRIORITIES.map((priority) => (
                 <MenuItem
@@ -219,6 +247,11 @@ export function BulkBar({ selection }: { selection: Selection }) {
               ))}
             </MenuSection>
             {!areSpam && <MenuSeparator />}
+            {areSetAside && (
+              <MenuItem icon={RotateCcw} onAction={wake}>
+                {wakeLabel}
+              </MenuItem>
+            )}
             {!areResolved && (
               <MenuItem icon={Hourglass} onAction={markPending}>
                 {t("conversation.action.pending")}

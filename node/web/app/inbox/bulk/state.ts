@@ -15,6 +15,9 @@ export type BulkAction =
   | "spam"
   | "restore"
   | "macro"
+  | "merge"
+  | "star"
+  | "unstar"
   | MessageKind;
 
 export interface Change {
@@ -45,7 +48,7 @@ interface BulkState {
   /** Whether a list, which shows the reports, is on screen. */
   hasList?: boolean;
   /** The open dialog. It keeps its conversations, even if they leave the list while the user is writing. */
-  dialog?: BulkDialogProps & { kind: MessageKind | "macro" };
+  dialog?: BulkDialogProps & { kind: MessageKind | "macro" | "merge" };
 }
 
 export const useBulk = create<BulkState>(() => ({ reports: [] }));

@@ -2,14 +2,16 @@ import { ChevronDown, X } from "lucide-react";
 import { type ReactNode, useState } from "react";
 import { Button } from "react-aria-components";
 import { t } from "@/i18n";
-import { Picker } from "@/ui";
+import { DialogTrigger, Picker, Popover } from "@/ui";
 import { ConditionsDialog, ConditionsLabel } from "./conditions";
+import { DateRangeForm, describeRange } from "./DateRangeForm";
+import { DATE_FIELDS, type DateField, readRange, writeRange } from "./dates";
 import styles from "./Filters.module.css";
 import { type Facet, selectedValues, useFacets, valueLabel } from "./facets";
 import { type Overrides, toggleInList } from "./filter";
 
 /** The frame of one condition. It is highlighted and removable while `isSet`. */
-export function Chip({
+function Chip({
   label,
   isSet,
   onRemove,
@@ -33,7 +35,7 @@ export function Chip({
 }
 
 /** The button inside a `Chip` that opens its choices. */
-export function ChipButton({ label, value }: { label: string; value?: string }) {
+function ChipButton({ label, value }: { label: string; value?: string }) {
   return (
     <Button className={styles.label}>
       <span className="truncate">{value ? t("inbox.filter.chip", { label, value }) : label}</span>
@@ -54,6 +56,29 @@ function FacetChip({ facet, value, onChange }: { facet: Facet; value?: string; o
       >
         <ChipButton label={facet.label} value={value && valueLabel(facet, value)} />
       </Picker>
+    </Chip>
+  );
+}
+
+function DateChip({ field, filter, onChange }: { field: DateField } & Pick<FilterChipsProps, "filter" | "onChange">) {
+  const [isOpen, setOpen] = useState(false);
+  const label = t(`inbox.filter.date.${field}`);
+  const range = readRange(filter, field);
+  const value = describeRange(range);
+  return (
+    <Chip label={label} isSet={Boolean(value)} onRemove={() => onChange(writeRange(field, { from: "", to: "" }))}>
+      <DialogTrigger isOpen={isOpen} onOpenChange={setOpen}>
+        <ChipButton label={label} value={value} />
+        <Popover label={label} className={styles.menu}>
+          <DateRangeForm
+            range={range}
+            onChange={(next) => {
+              setOpen(false);
+              onChange(writeRange(field, next));
+            }}
+          />
+        </Popover>
+      </DialogTrigger>
     </Chip>
   );
 }
@@ -91,15 +116,18 @@ interface FilterChipsProps {
   onChange: (change: Overrides) => void;
   /** Also offers the facets that have no value. */
   showUnset?: boolean;
-  children?: ReactNode;
+  /** Also offers the dates that have no value. */
+  showDates?: boolean;
 }
 
 /** The conditions of a filter, each of which can be edited in place. */
-export function FilterChips({ filter, onChange, showUnset, children }: FilterChipsProps) {
+export function FilterChips({ filter, onChange, showUnset, showDates }: FilterChipsProps) {
   const facets = useFacets().filter(({ key, items }) => filter[key] || (showUnset && items.length > 0));
   return (
     <div className={styles.chips}>
-      {children}
+      {DATE_FIELDS.filter((field) => showDates || describeRange(readRange(filter, field))).map((field) => (
+        <DateChip key={field} field={field} filter={filter} onChange={onChange} />
+      ))}
       {FIXED_KEYS.filter((key) => filter[key]).map((key) => {
         const label = t(`inbox.filter.${key}`, { value: filter[key] });
         return (

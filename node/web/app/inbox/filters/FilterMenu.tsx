@@ -27,6 +27,7 @@ export function FilterMenu({ filter, viewConditions, onChange }: FilterMenuProps
     {
       id: "inbox.filter",
       label: t("inbox.command.filter"),
+      keywords: t("inbox.keywords.filter"),
       group: t("inbox.title"),
       icon: ListFilter,
       shortcut: "f",

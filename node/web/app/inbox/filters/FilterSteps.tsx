@@ -1,7 +1,10 @@
-import { ListFilter, MessageSquareDot } from "lucide-react";
+import { CalendarDays, ListFilter, MessageSquareDot, Search } from "lucide-react";
 import { useState } from "react";
 import { t } from "@/i18n";
-import { PickerList } from "@/ui";
+import { type PickerItem, PickerList, SearchField } from "@/ui";
+import { DateRangeForm } from "./DateRangeForm";
+import { DATE_FIELDS, readRange, writeRange } from "./dates";
+import styles from "./Filters.module.css";
 import { selectedValues, useFacets } from "./facets";
 import { type Overrides, toggleInList } from "./filter";
 
@@ -16,9 +19,35 @@ export function FilterSteps({ filter, onChange, onAdvanced }: FilterStepsProps) 
   const facets = useFacets().filter(({ items }) => items.length > 0);
   const [chosen, setChosen] = useState<string>();
   const facet = facets.find(({ key }) => key === chosen);
+  const date = DATE_FIELDS.find((field) => field === chosen);
+  if (date) {
+    // Most views leave out the resolved conversations, which alone have that date.
+    const status = date === "closed" ? { status: "resolved" } : {};
+    return (
+      <DateRangeForm
+        range={readRange(filter, date)}
+        onChange={(range) => onChange({ ...status, ...writeRange(date, range) })}
+      />
+    );
+  }
+  if (chosen === "text") {
+    return (
+      <div className={styles.step}>
+        <SearchField
+          autoFocus
+          aria-label={t("inbox.filter.search")}
+          placeholder={t("inbox.filter.searchHint")}
+          defaultValue={filter.text}
+          onSubmit={(text) => onChange({ text: text.trim() })}
+        />
+      </div>
+    );
+  }
   if (!facet) {
-    const items = facets.map(({ key, label, icon: Icon }) => ({ id: key, label, leading: <Icon /> }));
+    const items: PickerItem[] = facets.map(({ key, label, icon: Icon }) => ({ id: key, label, leading: <Icon /> }));
     items.unshift({ id: "unread", label: t("inbox.filter.unread"), leading: <MessageSquareDot /> });
+    for (const id of DATE_FIELDS) items.push({ id, label: t(`inbox.filter.date.${id}`), leading: <CalendarDays /> });
+    items.push({ id: "text", label: t("inbox.filter.search"), leading: <Search /> });
     items.push({ id: "conditions", label: t("inbox.filter.conditions"), leading: <ListFilter /> });
     return (
       <PickerList

@@ -21,6 +21,10 @@ const FILTER_KEYS = [
   "customer",
   "company",
   "conditions",
+  "started_from_ms",
+  "started_until_ms",
+  "closed_from_ms",
+  "closed_until_ms",
   "sort",
   "order",
 ] as const;
@@ -52,6 +56,10 @@ export function diffFilter(base: Filter, filter: Filter): Overrides {
     FILTER_KEYS.filter((key) => base[key] !== filter[key]).map((key) => [key, filter[key] ?? ""]),
   );
 }
+
+/** Returns whether a filter can be saved. A view follows current work, so it has no fixed conversations or dates. */
+export const isSavable = (filter: Filter) =>
+  !Object.keys(filter).some((key) => key === "ids" || key === "number" || key.endsWith("_ms"));
 
 /** Returns the distinct items of a comma-separated list. */
 export const splitList = (list = ""): string[] => [...new Set(list.split(",").filter(Boolean))];

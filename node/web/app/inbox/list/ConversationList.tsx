@@ -119,6 +119,14 @@ export function ConversationList({
 
   const shared = { group: t("inbox.title"), hidden: true };
   useCommands([
+    {
+      group: shared.group,
+      searchOnly: true,
+      id: "inbox.play",
+      label: t("inbox.command.play"),
+      keywords: t("inbox.keywords.play"),
+      run: () => step(1),
+    },
     { ...shared, id: "inbox.next", label: t("inbox.command.next"), shortcut: "j", run: () => step(1) },
     { ...shared, id: "inbox.previous", label: t("inbox.command.previous"), shortcut: "k", run: () => step(-1) },
     {

@@ -16,7 +16,7 @@ import {
   useNow,
 } from "@/ui";
 import styles from "./Row.module.css";
-import { activeAt, Preview, type RowProps, State, Tags, UnreadToggle, useRow } from "./rowParts";
+import { activeAt, Preview, type RowProps, StarToggle, State, Tags, UnreadToggle, useRow } from "./rowParts";
 
 /** A deadline is near this long before it, or earlier if its policy already warns of it. */
 const SLA_NEAR_MS = 15 * 60_000;
@@ -87,6 +87,7 @@ export const ConversationRow = memo(function ConversationRow({ sort, ...props }:
         </span>
       </a>
       <UnreadToggle conversation={conversation} isUnread={isUnread} className={styles.belowAvatar} />
+      <StarToggle conversation={conversation} className={styles.corner} />
       {checkbox && (
         <label className={styles.select}>
           <input {...checkbox} />

@@ -20,7 +20,7 @@ import {
   statusLabel,
 } from "@/ui";
 import type { Filter, Overrides } from "../filters/filter";
-import { activeAt, Preview, type RowProps, State, Tags, UnreadToggle, useRow } from "./rowParts";
+import { activeAt, Preview, type RowProps, StarToggle, State, Tags, UnreadToggle, useRow } from "./rowParts";
 import styles from "./Table.module.css";
 
 /** The columns after the checkbox. `sort` is the server's sort key, and `order` the direction of the first click. */
@@ -81,6 +81,7 @@ const Cells = memo(function Cells(props: RowProps) {
             </span>
           )}
         </a>
+        <StarToggle conversation={conversation} className={styles.atEnd} />
       </td>
       <td {...cell("customer")}>
         <Identifier>{customerName(conversation)}</Identifier>

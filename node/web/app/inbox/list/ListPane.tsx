@@ -1,7 +1,7 @@
 import { hashKey } from "@tanstack/react-query";
 import clsx from "clsx";
 import { CheckCheck } from "lucide-react";
-import { Suspense, useEffect } from "react";
+import { Suspense, useEffect, useMemo } from "react";
 import { useCan } from "@/data";
 import { useOfflineStart } from "@/data/lastUser";
 import { t, withCatalogs } from "@/i18n";
@@ -12,7 +12,7 @@ import { Banner, Button, Checkbox, ErrorState, SkeletonRows } from "@/ui";
 import { closeDialog, useBulk } from "../bulk/state";
 import { useSelection } from "../bulk/useSelection";
 import { FilterMenu } from "../filters/FilterMenu";
-import { applyOverrides, diffFilter, type Overrides } from "../filters/filter";
+import { applyOverrides, diffFilter, isSavable, type Overrides, splitList } from "../filters/filter";
 import { SortMenu } from "../filters/SortMenu";
 import { useIsTable } from "../layout";
 import type { View } from "../views/queries";
@@ -24,6 +24,8 @@ import { useConversationList } from "./queries";
 const BulkBar = lazyPage(() => import("../bulk/BulkBar"), "BulkBar");
 const BulkStatus = lazyPage(() => import("../bulk/BulkStatus"), "BulkStatus");
 const MacroDialog = lazyPage(() => withCatalogs(import("../bulk/MacroDialog"), "automation"), "MacroDialog");
+const MergeDialog = lazyPage(() => import("../bulk/MergeDialog"), "MergeDialog");
+const UnlistedDrafts = lazyPage(() => import("./UnlistedDrafts"), "UnlistedDrafts");
 const MessageDialog = lazyPage(() => import("../bulk/MessageDialog"), "MessageDialog");
 const SelectionSummary = lazyPage(() => import("../bulk/SelectionSummary"), "SelectionSummary");
 const EmptyList = lazyPage(() => import("./EmptyList"), "EmptyList");
@@ -46,7 +48,19 @@ export function ListPane({ view, overrides, current, onOverridesChange, onEditVi
   const { sort, order, ...conditions } = overrides;
   const isFiltered = Object.keys(conditions).length > 0;
   const listKey = hashKey([view.id, filter]);
-  const { query, rows } = useConversationList(filter, listKey, view.id === "mine" && !isFiltered);
+  const { query, rows: found } = useConversationList(filter, listKey, view.id === "mine" && !isFiltered);
+  // Only the browser knows the order of Recently viewed.
+  const ownOrder = view.id === "recent" && !sort && !order ? filter.ids : undefined;
+  const rows = useMemo(
+    () =>
+      ownOrder ? found.toSorted((a, b) => ownOrder.indexOf(a.conversation) - ownOrder.indexOf(b.conversation)) : found,
+    [found, ownOrder],
+  );
+  const hasAllDrafts =
+    view.id === "drafts" && Boolean(view.count) && !isFiltered && query.pages[0] && !query.hasNextPage;
+  const unlisted = hasAllDrafts
+    ? splitList(filter.ids).filter((id) => !rows.some((row) => row.conversation === id))
+    : [];
   const selection = useSelection(rows, listKey);
   const count = selection.selected.size;
   const hasBulkStatus = useBulk(({ progress, reports }) => Boolean(progress || reports[0]));
@@ -96,6 +110,7 @@ export function ListPane({ view, overrides, current, onOverridesChange, onEditVi
     if (query.isPending) return <SkeletonRows count={8} />;
     if (query.isError && rows.length === 0)
       return <ErrorState title={t("inbox.list.error")} error={query.error} onRetry={query.refetch} />;
+    if (rows.length === 0 && unlisted.length > 0) return null;
     if (rows.length === 0 && !query.hasNextPage)
       return (
         <Suspense>
@@ -138,7 +153,7 @@ export function ListPane({ view, overrides, current, onOverridesChange, onEditVi
           <>
             <FilterMenu filter={conditions} viewConditions={filter.conditions} onChange={filterBy} />
             <span className={styles.spacer} />
-            <SortMenu filter={filter} onChange={sortBy} />
+            {!ownOrder && <SortMenu filter={filter} onChange={sortBy} />}
           </>
         )}
       </div>
@@ -151,7 +166,7 @@ export function ListPane({ view, overrides, current, onOverridesChange, onEditVi
             <Button size="sm" variant="ghost" onPress={reset}>
               {t("common.clear")}
             </Button>
-            {!filter.ids && (
+            {isSavable(filter) && (
               <Button size="sm" onPress={() => onEditView({ view: view.editable ? view : undefined, filter })}>
                 {t(view.editable ? "inbox.views.update" : "inbox.views.save")}
               </Button>
@@ -183,11 +198,18 @@ export function ListPane({ view, overrides, current, onOverridesChange, onEditVi
         </Banner>
       )}
       {content()}
+      <Suspense>{unlisted.length > 0 && <UnlistedDrafts ids={unlisted} />}</Suspense>
       <Suspense>{count > 0 && <BulkBar selection={selection} />}</Suspense>
       <Suspense>{hasBulkStatus && <BulkStatus />}</Suspense>
       {dialog && (
         <Isolated onError={closeDialog}>
-          {dialog.kind === "macro" ? <MacroDialog {...dialog} /> : <MessageDialog {...dialog} kind={dialog.kind} />}
+          {dialog.kind === "macro" ? (
+            <MacroDialog {...dialog} />
+          ) : dialog.kind === "merge" ? (
+            <MergeDialog {...dialog} />
+          ) : (
+            <MessageDialog {...dialog} kind={dialog.kind} />
+          )}
         </Isolated>
       )}
     </>

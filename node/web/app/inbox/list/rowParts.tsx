@@ -1,7 +1,7 @@
 /** What the rows of the list and of the table have in common. */
 import type { Conversation } from "@kaiwa/sdk";
 import clsx from "clsx";
-import { AlarmClock, Lock, MailOpen, MessageSquareDot, Reply, Star } from "lucide-react";
+import { AlarmClock, Lock, type LucideIcon, MailOpen, MessageSquareDot, Reply, Star, StarOff } from "lucide-react";
 import type { MouseEvent, ReactNode } from "react";
 import { CallBadge, callStateOf } from "@/conversation/CallBadge";
 import { useHasDraft } from "@/conversation/drafts/drafts";
@@ -11,7 +11,7 @@ import { customerName, referenceOf, useNames, useSession } from "@/data";
 import { describePreview } from "@/data/callMarker";
 import { t } from "@/i18n";
 import { Badge, RelativeTime, StatusBadge, Tag } from "@/ui";
-import { useIsStarred } from "../views/stars";
+import { setStarred, useIsStarred } from "../views/stars";
 import styles from "./Row.module.css";
 
 export interface RowProps {
@@ -54,19 +54,15 @@ export function useRow({ conversation, isCurrent, isSelected, onOpen, onToggle }
   };
 }
 
-/** Marks a row as read or unread. It is for the pointer: keyboards have a shortcut, and touch screens the bulk actions. */
-export function UnreadToggle({
-  conversation,
-  isUnread,
-  className,
-}: {
-  conversation: Conversation;
-  isUnread: boolean;
+interface RowButtonProps {
+  icon: LucideIcon;
+  label: string;
   className?: string;
-}) {
-  if (conversation.status === "resolved") return null;
-  const label = t(isUnread ? "conversation.action.markRead" : "conversation.action.markUnread");
-  const Icon = isUnread ? MailOpen : MessageSquareDot;
+  run: () => Promise<void>;
+}
+
+/** An action on a row. It is for the pointer: keyboards have a shortcut, and touch screens the bulk actions. */
+function RowButton({ icon: Icon, label, className, run }: RowButtonProps) {
   return (
     <button
       type="button"
@@ -76,11 +72,40 @@ export function UnreadToggle({
       className={clsx(styles.toggle, className)}
       onClick={(event) => {
         event.stopPropagation();
-        void attempt(() => setUnread([conversation], !isUnread));
+        void attempt(run);
       }}
     >
       <Icon size={15} />
     </button>
+  );
+}
+
+interface ToggleProps {
+  conversation: Conversation;
+  className?: string;
+}
+
+export function UnreadToggle({ conversation, isUnread, className }: ToggleProps & { isUnread: boolean }) {
+  if (conversation.status === "resolved") return null;
+  return (
+    <RowButton
+      icon={isUnread ? MailOpen : MessageSquareDot}
+      label={t(isUnread ? "conversation.action.markRead" : "conversation.action.markUnread")}
+      className={className}
+      run={() => setUnread([conversation], !isUnread)}
+    />
+  );
+}
+
+export function StarToggle({ conversation: { conversation: id }, className }: ToggleProps) {
+  const isStarred = useIsStarred(id);
+  return (
+    <RowButton
+      icon={isStarred ? StarOff : Star}
+      label={t(isStarred ? "conversation.action.unstar" : "conversation.action.star")}
+      className={clsx(styles.overText, className)}
+      run={() => setStarred(id, !isStarred)}
+    />
   );
 }
 

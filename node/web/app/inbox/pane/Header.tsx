@@ -1,6 +1,7 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { useMutation } from "@tanstack/react-query";
-import { AlarmClock, Ellipsis, Forward, Lock } from "lucide-react";
+import clsx from "clsx";
+import { AlarmClock, Ellipsis, Forward, Lock, Star } from "lucide-react";
 import { Fragment, lazy, type ReactNode, useState } from "react";
 import { useReadNotifications } from "@/agent/notifications";
 import { CallControls } from "@/calls";
@@ -61,7 +62,7 @@ export function Header({ conversation, isActive, start, end }: HeaderProps) {
   const session = useSession();
   const isPrinting = usePrintJob(Boolean);
   const [overlay, setOverlay] = useState<Overlay>();
-  const { sections, primary, snooze, transfer, end: ending } = useActions(conversation, setOverlay);
+  const { sections, primary, isStarred, star, snooze, transfer, end: ending } = useActions(conversation, setOverlay);
   useCommands(sections.flat(), isActive);
   usePropertyCommands(conversation, isActive);
   useReadNotifications(conversation.conversation, isActive);
@@ -166,6 +167,16 @@ export function Header({ conversation, isActive, start, end }: HeaderProps) {
         {end}
       </div>
       <div className={styles.summary}>
+        {star && (
+          <IconButton
+            icon={Star}
+            size="sm"
+            label={star.label}
+            shortcut={star.shortcut}
+            className={clsx("no-print", isStarred && styles.starred)}
+            onPress={star.run}
+          />
+        )}
         <span>#{number}</span>
         <button
           type="button"

@@ -201,6 +201,8 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
   return {
     sections,
     primary,
+    isStarred,
+    star: find(isStarred ? "unstar" : "star"),
     snooze: find("snooze"),
     transfer: find("transfer"),
     end: find(isCall ? "endCall" : "endChat"),

@@ -1,12 +1,13 @@
-import { ArrowUpDown, BookmarkPlus, Download, Ellipsis, Pencil, Trash2 } from "lucide-react";
+import { ArrowUpDown, BookmarkPlus, Download, Ellipsis, MailOpen, Pencil, Trash2 } from "lucide-react";
 import { useState } from "react";
 import { attempt } from "@/conversation/operations";
 import { useCan } from "@/data";
 import { t } from "@/i18n";
+import { useCommands } from "@/navigation/commands";
 import { Isolated } from "@/navigation/Isolated";
 import { lazyPage } from "@/navigation/lazyPage";
 import { ConfirmDialog, IconButton, Menu, MenuItem, MenuTrigger, toast } from "@/ui";
-import type { Filter } from "../filters/filter";
+import { type Filter, isSavable } from "../filters/filter";
 import { useOpenView } from "../location";
 import { deleteView, saveView, type View, viewName } from "./queries";
 import type { ViewDraft } from "./ViewDialog";
@@ -25,17 +26,32 @@ export function ViewMenu({ view, filter, onEdit }: { view: View; filter: Filter;
   }
   const canExport = useCan("data:export");
   const download = async () => (await import("./exportView")).exportView(viewName(view), filter);
+  const readAll = () => attempt(async () => (await import("./markAllRead")).markAllRead(filter));
+  const shared = { group: t("inbox.title"), searchOnly: true };
+  useCommands([
+    { ...shared, id: "inbox.readAll", label: t("inbox.views.readAll"), icon: MailOpen, run: readAll },
+    {
+      ...shared,
+      id: "inbox.reorder",
+      label: t("inbox.views.reorder"),
+      icon: ArrowUpDown,
+      run: () => setReordering(true),
+    },
+  ]);
   return (
     <>
       <MenuTrigger>
         <IconButton icon={Ellipsis} label={t("inbox.views.options")} />
         <Menu placement="bottom end">
+          <MenuItem icon={MailOpen} onAction={readAll}>
+            {t("inbox.views.readAll")}
+          </MenuItem>
           {view.editable && (
             <MenuItem icon={Pencil} onAction={() => onEdit({ view, filter })}>
               {t("inbox.views.edit")}
             </MenuItem>
           )}
-          {!filter.ids && (
+          {isSavable(filter) && (
             <MenuItem icon={BookmarkPlus} onAction={() => onEdit({ filter })}>
               {t("inbox.views.saveAs")}
             </MenuItem>

@@ -6,6 +6,7 @@ import { channelLabel } from "@/ui";
 import { inOrder } from "@/ui/order";
 import { splitList } from "../filters/filter";
 import { useLayout } from "../layout";
+import { useRecentIds } from "./recent";
 
 const fetchViews = async () => (await unwrap(api.GET("/v1/views"))).views;
 
@@ -21,21 +22,36 @@ const source: WatchSource<View[]> = {
     (items.get("views") as View[]).map((view) => ({ ...view, count: items.get(view.id) as number | undefined })),
 };
 
-/** Adds the Drafts view after Starred. The server cannot list it, because drafts are stored in the browser. */
-function withDrafts(views: View[], ids: string): View[] {
+/** Adds Drafts and Recently viewed after Starred. The server cannot list them, because they are stored in the browser. */
+function withBrowserViews(views: View[], drafted: string, recent: string): View[] {
   return views.flatMap((view) => {
     if (view.id !== "starred") return view;
     const { starred, ...rest } = view.filter;
-    const [filter, count] = [{ ...rest, ids: ids || "none" }, splitList(ids).length];
-    return [view, { ...view, id: "drafts", name: "Drafts", filter, count, conversations: undefined }];
+    const listing = (id: string, name: string, ids: string, count?: number): View => ({
+      ...view,
+      id,
+      name,
+      filter: { ...rest, ids: ids || "none" },
+      count,
+      conversations: undefined,
+    });
+    return [
+      view,
+      listing("drafts", "Drafts", drafted, splitList(drafted).length),
+      listing("recent", "Recently viewed", recent),
+    ];
   });
 }
 
 /** Returns the user's views with live counts. */
 export function useViews() {
   const { data, error, refetch } = useWatchedQuery(source);
-  const ids = useDraftedIds();
-  return { data: useMemo(() => data && withDrafts(data, ids), [data, ids]), error, refetch };
+  const [drafted, recent] = [useDraftedIds(), useRecentIds()];
+  return {
+    data: useMemo(() => data && withBrowserViews(data, drafted, recent), [data, drafted, recent]),
+    error,
+    refetch,
+  };
 }
 
 export function groupOf({ kind, shared }: View) {

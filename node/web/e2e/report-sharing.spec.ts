@@ -57,4 +57,6 @@ test("a supervisor filters by two tags, and saves, downloads and schedules the r
 
   await page.goto("/settings/tags");
   await expect(page.getByRole("row", { name: /wholesale/ })).toContainText("1 conversation");
+  await page.goto("/settings/people");
+  await expect(page.getByText(/^Your role can’t invite people/)).toBeVisible();
 });

@@ -1,7 +1,7 @@
 import { useNavigate } from "@tanstack/react-router";
 import { Ellipsis, UserPlus } from "lucide-react";
-import { displayName, useCan, useNames } from "@/data";
-import { Excerpt, ItemTable, Loaded, SettingsPage, usePageLocation } from "@/forms";
+import { displayName, useAdministrators, useCan, useNames } from "@/data";
+import { Excerpt, Hint, ItemTable, Loaded, SettingsPage, usePageLocation } from "@/forms";
 import { t } from "@/i18n";
 import { NotFoundPage } from "@/navigation/StatusPages";
 import { IconButton, LinkButton, Menu, MenuItem, MenuTrigger } from "@/ui";
@@ -67,6 +67,7 @@ export function PeoplePage() {
   } = usePageLocation();
   const navigate = useNavigate();
   const canEdit = useCan("members:write");
+  const names = useAdministrators();
   const query = usePeople();
   if (page === "new" && query.data) return <PersonEditor key={page} />;
   if (page && page !== "invite" && query.data) {
@@ -100,6 +101,7 @@ export function PeoplePage() {
       {query.data && isAllRestricted(query.data.people) && (
         <SharedInboxOffer people={query.data.people} isDismissible />
       )}
+      {!canEdit && <Hint>{t("people.invite.ask", { names })}</Hint>}
       <Loaded query={query}>{({ people }) => <PeopleTable people={people} />}</Loaded>
       {page === "invite" && canEdit && query.data && (
         <InviteDialog {...query.data} onClose={() => navigate({ href: base, replace: true })} />

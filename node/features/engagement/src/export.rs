@@ -148,21 +148,23 @@ pub(crate) async fn all_entries(
     let (mut all, mut bytes, mut after) = (Vec::new(), 0, Some(0));
     while let Some(from) = after {
         let (entries, next) = visible_entries(state, identity, conversation, from, ENTRIES_PAGE_MAX).await?;
-        bytes += entries
-            .iter()
-            .filter_map(author_and_text)
-            .map(|(_, body)| body.text.len())
-            .sum::<usize>();
-        if bytes > EXPORT_MAX_BYTES {
-            let why = format!(
-                "the transcript exceeds the export limit of {EXPORT_MAX_BYTES} bytes; read the entries in pages"
-            );
-            return Err(Problem::unprocessable("too_large", why));
-        }
+        check_size(&entries, &mut bytes)?;
         all.extend(entries);
         after = next;
     }
     Ok(all)
+}
+
+/// Adds the size of the text in `entries` to `bytes`, and checks that the sum can be exported.
+pub(crate) fn check_size(entries: &[TranscriptEntry], bytes: &mut usize) -> Result<(), Problem> {
+    let texts = entries.iter().filter_map(author_and_text);
+    *bytes += texts.map(|(_, body)| body.text.len()).sum::<usize>();
+    if *bytes > EXPORT_MAX_BYTES {
+        let why =
+            format!("the transcript exceeds the export limit of {EXPORT_MAX_BYTES} bytes; read the entries in pages");
+        return Err(Problem::unprocessable("too_large", why));
+    }
+    Ok(())
 }
 
 /// Describes an entry that a feature defines by its kind and fields, as in `* refund issued (order: A1)`.

@@ -179,13 +179,10 @@ async fn redact(
     // An emailed transcript contains only the entries that the customer can see.
     let is_public = entry.kind.for_customer();
     let mut copies = Vec::new();
-    for id in privacy::derived_from(state, tenant, vec![conversation]).await? {
+    for id in state.query(tenant, query::DerivedConversations(conversation)).await? {
         copies.extend(state.query(tenant, query::Conversation(id)).await?);
     }
-    let source = Value::Text(conversation.to_string());
-    copies.retain(|copy| {
-        is_public && copy.started_at_ms >= entry.at_ms && copy.attributes.get(TRANSCRIPT_OF) == Some(&source)
-    });
+    copies.retain(|copy| is_public && copy.started_at_ms >= entry.at_ms && copy.attributes.contains_key(TRANSCRIPT_OF));
     let affected = copies.iter().chain([view]);
     let mut affected: Vec<_> = affected
         .map(|view| HoldTarget::Conversation(view.conversation))

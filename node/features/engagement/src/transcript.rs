@@ -22,11 +22,12 @@ use engine::{AppState, Reply, query, routes};
 use policy::resources::{ChannelAccount, Resource, Widget};
 use protocol::access::{Action, Identity, permit_on};
 use protocol::conversation::{EntryContent, Party, TranscriptEntry};
-use routing::command::{Command, Value};
+use routing::command::{Command, PrivacyCommand, Value};
 use routing::conversation::channels::{ChannelAddress, SUBJECT, TRANSCRIPT_OF};
 use routing::conversation::email::{Email, RequesterReason};
 use routing::event::ConversationView;
 use routing::ids::{AgentId, Channel, ConversationId, Seq, TenantId};
+use routing::limits::ERASE_BATCH_MAX;
 use routing::platform::keys::RuleNumber;
 use runtime::budgets::Budget;
 use runtime::problem::Problem;
@@ -35,7 +36,7 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::emails::{self, Transcript, Writer};
-use crate::export::{all_emails, all_entries};
+use crate::export::{all_emails, all_entries, check_size};
 use crate::integrations;
 
 /// How long the customer has to reply to an emailed transcript, in milliseconds. The email is sent in a new outbound
@@ -104,6 +105,8 @@ struct Source {
     /// What the caller may know about the customer, in the form of [`integrations::customer`].
     contact: serde_json::Value,
     tenant_time_zone: String,
+    /// The merged conversations that contribute to `entries`.
+    merged: Vec<ConversationId>,
     entries: Vec<TranscriptEntry>,
     writers: BTreeMap<AgentId, Writer>,
 }
@@ -111,13 +114,23 @@ struct Source {
 impl Source {
     async fn load(
         state: &AppState,
-        tenant: TenantId,
+        caller: &Identity,
         view: ConversationView,
         with_contact: bool,
     ) -> Result<Self, Problem> {
-        let customer = Identity::for_customer(tenant, view.customer.clone());
-        let mut entries = all_entries(state, &customer, view.conversation).await?;
-        remove_forwards(&mut entries, all_emails(state, tenant, view.conversation).await?);
+        let tenant = caller.tenant;
+        let merged = Box::pin(merged_into(state, caller, &view)).await?;
+        let mut entries = Vec::new();
+        for part in merged.iter().chain([&view]) {
+            let customer = Identity::for_customer(tenant, part.customer.clone());
+            let mut own = all_entries(state, &customer, part.conversation).await?;
+            remove_forwards(&mut own, all_emails(state, tenant, part.conversation).await?);
+            entries.append(&mut own);
+            check_size(&entries, &mut 0)?;
+        }
+        if !merged.is_empty() {
+            entries.sort_by_key(|entry| entry.at_ms);
+        }
         let mut writers = BTreeMap::new();
         for agent in writing_agents(&entries) {
             let profile = StoredProfile::load(state, tenant, agent).await?;
@@ -135,6 +148,7 @@ impl Source {
             view,
             contact,
             tenant_time_zone,
+            merged: merged.iter().map(|part| part.conversation).collect(),
             entries,
             writers,
         })
@@ -159,6 +173,37 @@ impl Source {
             writers: &self.writers,
         }
     }
+}
+
+/// Returns the conversations that were merged into `target`, directly or not, and that its customer may read. Only for
+/// staff do these include the other IDs of the contact, because a visitor may have been merged into the wrong record.
+async fn merged_into(
+    state: &AppState,
+    caller: &Identity,
+    target: &ConversationView,
+) -> Result<Vec<ConversationView>, Problem> {
+    let (tenant, mut pending) = (caller.tenant, target.merged.clone());
+    let mut customers = vec![target.customer.clone()];
+    if !pending.is_empty()
+        && caller.customer().is_none()
+        && let Some(contact) = state.query(tenant, query::Contact(target.customer.clone())).await?
+    {
+        customers.push(contact.customer);
+        customers.extend(contact.others);
+    }
+    let (mut found, mut seen) = (Vec::new(), BTreeSet::from([target.conversation]));
+    while let Some(id) = pending.pop() {
+        if seen.insert(id)
+            && let Some(view) = state.query(tenant, query::Conversation(id)).await?
+            && view.merged_into.is_some()
+        {
+            pending.extend_from_slice(&view.merged);
+            if customers.contains(&view.customer) && !view.is_internal() {
+                found.push(view);
+            }
+        }
+    }
+    Ok(found)
 }
 
 fn writing_agents(entries: &[TranscriptEntry]) -> BTreeSet<AgentId> {
@@ -212,6 +257,7 @@ async fn brand(state: &AppState, tenant: TenantId, params: &TranscriptParams) ->
 /// Downloads the customer's transcript as readable text.
 ///
 /// It contains the messages and file names that the customer may see, with the agents' display names and local times.
+/// It includes the same customer's conversations that were merged into this one.
 ///
 /// # Errors
 ///
@@ -240,15 +286,16 @@ async fn download_transcript(
     }
     let brand = brand(&state, identity.tenant, &params).await?;
     let with_contact = params.with_name == Some(true) && identity.customer().is_none();
-    let source = Source::load(&state, identity.tenant, view, with_contact).await?;
+    let source = Source::load(&state, &identity, view, with_contact).await?;
     let transcript = source.transcript(&brand, params.language.as_deref(), params.time_zone.as_deref());
     Ok(transcript.to_text())
 }
 
 /// Emails the conversation's transcript to the customer.
 ///
-/// The email is sent from the tenant's first active mailbox and contains only the entries that the customer may see. A
-/// transcript longer than 32 KiB omits its oldest messages, and says so.
+/// The email is sent from the tenant's first active mailbox and contains only the entries that the customer may see. It
+/// includes the same customer's conversations that were merged into this one. A transcript longer than 32 KiB omits its
+/// oldest messages, and says so.
 ///
 /// To prevent spam, a customer can make three requests per conversation, and only after a person has replied in it. No
 /// reply is needed if the address is the `email` attribute of the customer's token.
@@ -288,7 +335,7 @@ async fn email_transcript(
         Problem::unprocessable("no_mailbox", detail)
     })?;
     // The contact record is the staff's. A visitor may have been merged into the record of another person.
-    let source = Source::load(&state, tenant, view, is_staff).await?;
+    let source = Source::load(&state, &identity, view, is_staff).await?;
     let address = request.address.as_deref().or(source.contact["email"].as_str());
     let address = normalize_email(address.unwrap_or_default().trim().to_owned());
     if !registry::config(&mailbox.settings)?.is_valid_address(&address) {
@@ -356,7 +403,24 @@ async fn email_transcript(
         pace_ms: 0,
     };
     let command = Box::pin(with_entry(&state, tenant, (conversation, start.conversation), command)).await?;
-    state.submit(&identity, key, command).await
+    let receipt = state.submit(&identity, key, command).await?;
+    Box::pin(link_merged(&state, tenant, &source.merged, &receipt)).await;
+    Ok(receipt)
+}
+
+/// Makes the email derive from the merged conversations that it copies, so that their erasure and redaction reach it.
+async fn link_merged(state: &AppState, tenant: TenantId, merged: &[ConversationId], sent: &ReceiptBody) {
+    let Some(copy) = sent.conversation else { return };
+    for sources in merged.chunks(ERASE_BATCH_MAX) {
+        let command = Command::Privacy(PrivacyCommand::Index {
+            derived: sources.iter().map(|source| (*source, copy)).collect(),
+            addresses: Vec::new(),
+        });
+        if let Err(error) = state.backend.command(tenant, None, command).await {
+            let problem = Problem::from(error);
+            tracing::warn!(%tenant, %copy, code = %problem.code, "an emailed transcript was not linked to the merged conversations that it copies");
+        }
+    }
 }
 
 /// Makes `command`, which starts the email `other`, also add a [`TranscriptEmailed`] entry to `source`.

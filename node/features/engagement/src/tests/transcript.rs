@@ -1,5 +1,6 @@
 //! Tests of the transcripts that customers request.
 
+use protocol::access::Permission;
 use serde_json::json;
 use testing::{BERT, TestNode, agent, customer};
 
@@ -159,4 +160,50 @@ async fn one_command_emails_an_archived_transcript_and_adds_its_entry() {
     assert_eq!(noted["content"]["other"], sent["conversation"]);
     // Each command of a test node has a time of its own.
     assert_eq!(noted["at_ms"], sent["at_ms"]);
+}
+
+#[tokio::test]
+async fn a_transcript_includes_only_the_same_customers_merged_conversations() {
+    let rig = crate::tests::rig().await;
+    let mailbox =
+        json!({"channel": "email", "email": {"address": "support@shop.example", "smtp": "smtp://127.0.0.1:9"}});
+    rig.resource("channel", "mail", mailbox).await.ok();
+    let (path, sue) = (
+        format!("/v1/conversations/{}", rig.assigned_conversation().await.0),
+        testing::supervisor(),
+    );
+    let mut sources = Vec::new();
+    for (name, text) in [("ann", "My lid is cracked"), ("bob", "My spout leaks")] {
+        let start = json!({"channel": "web_chat", "message": {"text": text}});
+        let started = rig.post("/v1/conversations", &customer(name), start).await.ok();
+        let source = started["receipt"]["conversation"].as_str().unwrap().to_owned();
+        rig.post(&format!("{path}/merge"), &sue, json!({"source": source}))
+            .await
+            .ok();
+        sources.push(source);
+    }
+    let url = format!("{path}/transcript");
+    for reader in [&sue, &customer("ann")] {
+        let text = rig.get(&url, reader).await.text;
+        assert!(text.contains("lid is cracked") && !text.contains("spout"), "{text}");
+    }
+
+    let sent = rig.post(&url, &sue, json!({"address": "copy@example.org"})).await.ok();
+    let copy = format!("/v1/conversations/{}/entries", sent["conversation"].as_str().unwrap());
+    let emailed = rig.get(&copy, &sue).await.text;
+    assert!(
+        emailed.contains("lid is cracked") && !emailed.contains("spout"),
+        "{emailed}"
+    );
+    let key = rig
+        .api_key(&[Permission::DataErase, Permission::ConversationsRead])
+        .await;
+    let entries = format!("/v1/conversations/{}/entries", sources[0]);
+    let page = rig.get(&entries, &sue).await.ok();
+    let mut all = page["entries"].as_array().unwrap().iter();
+    let message = all.find(|entry| entry["content"]["kind"] == "message").unwrap();
+    rig.post(&format!("{entries}/{}/redact", message["seq"]), &key, json!({}))
+        .await
+        .ok();
+    assert!(!rig.get(&copy, &sue).await.ok().to_string().contains("lid is cracked"));
 }

@@ -1,6 +1,6 @@
 import type { Conversation, Schemas } from "@kaiwa/sdk";
 import { saveFile } from "@/contacts/actions";
-import { api, customerName, getNames, unwrap } from "@/data";
+import { ApiError, api, conversationQuery, customerName, getNames, queryClient, unwrap } from "@/data";
 import { t } from "@/i18n";
 import { formatDateTime } from "@/ui";
 import { pathOf } from "../queries";
@@ -15,7 +15,18 @@ function customerCopy(conversation: Conversation): Promise<Blob> {
   return unwrap(api.GET("/v1/conversations/{conversation}/transcript", { params, parseAs: "blob" }));
 }
 
-async function internalCopy(conversation: Conversation): Promise<Blob> {
+/** Returns the text of a merged conversation, which is empty if it has been erased. */
+async function mergedText(id: string): Promise<string[]> {
+  try {
+    return await internalText(await queryClient.fetchQuery(conversationQuery(id)));
+  } catch (error) {
+    if (error instanceof ApiError && [404, 410].some((status) => status === error.status)) return [];
+    throw error;
+  }
+}
+
+/** Returns the paragraphs of a conversation, followed by those of each one that was merged into it. */
+async function internalText(conversation: Conversation): Promise<string[]> {
   // Unlike the entries on screen, the export is recorded in the audit log.
   const exported = await unwrap(api.GET("/v1/conversations/{conversation}/export", { params: pathOf(conversation) }));
   const { number, subject, channel } = conversation;
@@ -29,7 +40,12 @@ async function internalCopy(conversation: Conversation): Promise<Blob> {
     return [byline.filter(Boolean).join(" · "), excerptOf(row), ...files].join("\n");
   });
   const title = [`#${number}`, customer, subject].filter(Boolean).join(" · ");
-  return new Blob([[title, ...messages].join("\n\n"), "\n"], { type: "text/plain" });
+  const merged = await Promise.all((conversation.merged ?? []).map(mergedText));
+  return [title, ...messages, ...merged.flat()];
+}
+
+async function internalCopy(conversation: Conversation): Promise<Blob> {
+  return new Blob([(await internalText(conversation)).join("\n\n"), "\n"], { type: "text/plain" });
 }
 
 /** Saves a conversation's messages as a text file. Throws an `ApiError`. */

@@ -319,7 +319,9 @@ pub(crate) async fn whole_conversation(nodes: Nodes) -> Nodes {
         .call(Method::POST, &path, &of("aiko"), Some(&json!({"total": 5})))
         .await;
     assert_eq!(sent.0, 201, "{sent:?}");
-    chat.does("aiko", "notes", text("a regular")).await;
+    let note = chat.does("aiko", "notes", text("a regular")).await;
+    let reactions = format!("entries/{}/reactions", note["seq"]);
+    chat.does("aiko", &reactions, json!({"emoji": "eyes"})).await;
     chat.does("sue", "messages", text("we are glad to have you")).await;
     chat.does("ann", "messages", text("my password is swordfish")).await;
     chat.redact("my password is swordfish").await;

@@ -16,6 +16,7 @@ use utoipa_axum::router::OpenApiRouter;
 
 use crate::canned_responses::{self, attachments};
 use crate::integrations::Integrations;
+use crate::reactions::{self, NoteReaction};
 use crate::redact::third_party;
 use crate::revisions::EntryRevised;
 use crate::split::{self, ConversationSplit};
@@ -58,6 +59,11 @@ impl Feature for EngagementFeature {
                 TranscriptEmailed::KIND,
                 About::Conversation(Export::Included),
             ),
+            StoredKind::new(
+                Store::History,
+                NoteReaction::KIND,
+                About::Conversation(Export::Included),
+            ),
             StoredKind::internal_records("transcripts.requests", requests),
             StoredKind::records(PERSONAL_RESPONSES.name(), About::Staff).kept_for(Retention::UNTIL_DELETED),
             StoredKind::records(attachments::FILES.name(), About::Staff)
@@ -72,12 +78,14 @@ impl Feature for EngagementFeature {
             HistoryType::entry::<EntryRevised>(),
             HistoryType::entry::<ConversationSplit>(),
             HistoryType::entry::<TranscriptEmailed>(),
+            HistoryType::entry::<NoteReaction>(),
         ]
     }
 
     fn public_routes(&self) -> OpenApiRouter<AppState> {
         export::routes()
             .merge(transcript::routes())
+            .merge(reactions::routes())
             .merge(redact::routes())
             .merge(revisions::routes())
             .merge(split::routes())

@@ -108,7 +108,7 @@ test("a shared response keeps its file after an erasure, and attaches it to an e
   const outage = { status: 503, headers: { "retry-after": "60" }, json: { code: "no_leader" } };
   await ui.page.route("**/v1/canned-responses/files/*", (route) => route.fulfill(outage), { times: 2 });
   await ui.keys.press("Control+Enter");
-  await expect(ui.log).toContainText(/return form\.txt.*Post it/, { timeout: 20_000 });
+  await expect(ui.log).toContainText(/Post it.*return form\.txt/, { timeout: 20_000 });
   await mia.close(chat.id);
   await workspace.admin.request("DELETE", "/contacts/ann.lee");
 

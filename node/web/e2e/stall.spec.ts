@@ -1,7 +1,8 @@
 import { expect, type Page, test } from "./support";
 import { conversationPane } from "./support/conversation";
 
-const voucher = { name: "voucher.txt", mimeType: "text/plain", buffer: Buffer.from("10% off") };
+// Only the last chunk of a file follows its text, so this one needs two.
+const voucher = { name: "voucher.txt", mimeType: "text/plain", buffer: Buffer.alloc(600_000, "10% off ") };
 
 function gate() {
   let open = () => {};
@@ -77,9 +78,7 @@ for (const channel of ["email", "WhatsApp"]) {
 
     await ui.page.unroute("**/v1/files/*");
     await ui.editor().press("Control+Enter");
-    await expect(ui.log).toContainText(
-      channel === "email" ? /Voucher attached\..*voucher\.txt/ : /voucher\.txt.*Voucher attached\./,
-    );
+    await expect(ui.log).toContainText(/Voucher attached\..*voucher\.txt/);
   });
 }
 

@@ -119,12 +119,17 @@ test("another tab finishes a reply with a file, and posts the file once", async 
   await first.pane.locator("input[type=file]").setInputFiles(file);
   const second = await (await copyTab(first.page))();
   // The server posts the file, but the first tab never learns that.
-  await first.page.route("**/v1/files/*", async (route) => void (await route.fetch()));
+  await first.page.route("**/v1/files/*", async (route, request) => {
+    await (request.method() === "PATCH" ? route.fetch() : route.fallback());
+  });
   await first.send("Your label");
   await expect(second.log).toContainText("label.txt");
-  expect(await chat.messages()).toEqual(["Hi"]);
+  await expect(second.log).toContainText(/Your label.*label\.txt/);
+  const isWaiting = () => second.page.evaluate(() => Object.keys(localStorage).some((key) => key.includes("outbox:")));
+  expect(await isWaiting()).toBe(true);
   await first.page.close();
-  await expect.poll(chat.messages).toEqual(["Hi", "Your label"]);
+  await expect.poll(isWaiting).toBe(false);
+  expect(await chat.messages()).toEqual(["Hi", "Your label"]);
   await expect(second.button("Send")).toBeDisabled();
   expect((await mia.entries(chat.id)).filter(({ content }) => content.kind === "file")).toHaveLength(1);
 });

@@ -24,6 +24,8 @@ export interface UploadOptions {
   onCreated?(path: string): unknown;
   /** The path of an earlier attempt to continue. If that attempt has posted the file, nothing is sent. */
   resume?: string;
+  /** Stops before the last chunk, so that the file is not posted until another call resumes the upload. */
+  holdsBack?: boolean;
   signal?: AbortSignal;
 }
 
@@ -73,6 +75,7 @@ export async function upload(
 
   let [offset, stalls] = [resumedAt ?? 0, 0];
   do {
+    if (options.holdsBack && offset + CHUNK_BYTES >= file.size) break;
     const headers = { ...TUS, "upload-offset": String(offset), "content-type": "application/offset+octet-stream" };
     const response = await http
       .fetch(path, { method: "PATCH", headers, body: file.slice(offset, offset + CHUNK_BYTES), signal })

@@ -62,8 +62,9 @@ async function submit(item: OutgoingMessage, signal: AbortSignal): Promise<numbe
   const stored = command && posted && (await findStored(command, posted.afterSeq));
   if (stored) return stored;
   if (item.mode === "reply") await prepare(item, conversation);
-  await uploadFiles(item, conversation, signal);
   if (!command) return undefined;
+  // A file that is lost or refused this early keeps back the text that announces it.
+  await uploadFiles(item, conversation, signal, { holdsBack: true });
   const current = changeOutgoing(item, {});
   const sent = navigator.locks ? transmit(current, withEpoch(command), signal) : post(current, withEpoch(command));
   return (await sent).seq;
@@ -79,7 +80,13 @@ export async function attemptMessage(item: OutgoingMessage, signal: AbortSignal)
     if (stored) return stored;
     throw error;
   });
-  if (!seq) return deleteOutgoing(id);
+  if (item.files.length) {
+    // The text is stored, so neither a retry nor a restored draft may have it again.
+    const draft = { files: item.draft?.files, images: item.draft?.images };
+    const rest = changeOutgoing(item, { command: undefined, posted: undefined, draft });
+    await uploadFiles(rest, item.conversation, signal);
+  }
+  if (!seq || item.files.length) return deleteOutgoing(id);
   writeOutgoing({ ...item, files: [], draft: undefined, state: "sent", posted: { afterSeq: seq - 1 } });
   setTimeout(deleteOutgoing, ENTRY_WAIT_MS, id);
 }

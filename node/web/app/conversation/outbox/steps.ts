@@ -28,6 +28,8 @@ import {
 const LATE_MS = 1000;
 /** An older item may be out of date. This must stay below the day for which the server keeps idempotency keys. */
 const EXPIRY_MS = 12 * 3_600_000;
+/** Half of the unfinished uploads that the server allows one member. */
+const HELD_MAX = 16;
 
 export const isLate = ({ queuedAt }: Outgoing) => Math.abs(Date.now() - queuedAt) > LATE_MS;
 
@@ -66,10 +68,19 @@ export async function prepare(item: OutgoingMessage | OutgoingEmail, id: string)
   await prepareReply(id);
 }
 
-/** Uploads an item's files, continuing any that another tab has started. Those of a message are posted at once. */
-export async function uploadFiles(item: OutgoingMessage | OutgoingEmail, conversation: string, signal: AbortSignal) {
+/**
+ * Uploads an item's files, continuing any that another tab has started. Those of a message are posted at once, unless
+ * `holdsBack` leaves their last chunk for another call.
+ */
+export async function uploadFiles(
+  item: OutgoingMessage | OutgoingEmail,
+  conversation: string,
+  signal: AbortSignal,
+  { holdsBack = false } = {},
+) {
   let { files } = item;
-  for (const { id, name, upload: resume } of item.files.filter(({ uploaded }) => !uploaded)) {
+  const remaining = files.filter(({ uploaded }) => !uploaded);
+  for (const { id, name, upload: resume } of holdsBack ? remaining.slice(0, HELD_MAX) : remaining) {
     const record = (change: { upload?: string; uploaded?: string }) => {
       files = files.map((file) => (file.id === id ? { ...file, ...change } : file));
       changeOutgoing(item, { files });
@@ -81,7 +92,15 @@ export async function uploadFiles(item: OutgoingMessage | OutgoingEmail, convers
       if (!file) throw new ApiError({ code: "file_lost", detail: name });
       const kind = item.kind === "email" ? { staged: true } : { private: item.mode !== "reply" };
       const onCreated = (upload: string) => record({ upload });
-      record({ uploaded: await uploadFile(conversation, file, { ...kind, resume, onCreated, onProgress, signal }) });
+      const uploaded = await uploadFile(conversation, file, {
+        ...kind,
+        resume,
+        holdsBack,
+        onCreated,
+        onProgress,
+        signal,
+      });
+      if (!holdsBack) record({ uploaded });
     } catch (error) {
       if (!(error instanceof ApiError) || isTemporary(error) || error.code === "file_lost") throw error;
       throw new ApiError({ code: "file_refused", detail: `${name}: ${errorMessage(error)}` });

@@ -23,9 +23,9 @@ export interface MessageContent {
   kind: "message";
   conversation: string;
   mode: MessageMode;
-  /** Absent if there are only files. */
+  /** Absent if only files are left to send. */
   command?: MessageCommand;
-  /** They are posted first, so that the text never goes without them. */
+  /** They are uploaded before the text is sent, except for their last chunk, and so are posted after it. */
   files: OutgoingFile[];
   /** What Undo restores. */
   draft?: Draft;

@@ -29,7 +29,12 @@ function hasEssentials(content: EntryContent | undefined): boolean {
  * code, the replacement looks like a kind from a newer server.
  */
 export function checkEntry<Entry extends TranscriptEntry>(entry: Entry): Entry {
-  return hasEssentials(entry.content) ? entry : { ...entry, content: { kind: MALFORMED } };
+  return hasEssentials(entry.content) ? entry : asMalformed(entry);
+}
+
+/** Replaces the content of an entry that cannot be read. */
+export function asMalformed<Entry extends TranscriptEntry>(entry: Entry): Entry {
+  return { ...entry, content: { kind: MALFORMED } };
 }
 
 /** Returns whether `checkEntry` has replaced an entry's content. */

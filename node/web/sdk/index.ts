@@ -1,6 +1,6 @@
 export { Connection, type ConnectionOptions } from "./connection";
 export { Emitter } from "./emitter";
-export { checkEntry, isMalformed } from "./entries";
+export { asMalformed, checkEntry, isMalformed } from "./entries";
 export { ApiError } from "./errors";
 export { HttpClient, unwrap } from "./http";
 export { randomId } from "./instance";

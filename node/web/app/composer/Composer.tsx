@@ -1,10 +1,11 @@
 import type { Conversation } from "@kaiwa/sdk";
-import { Ear, Forward, LayoutTemplate, Lock, Reply, Share2, Split } from "lucide-react";
+import { Ear, Forward, LayoutTemplate, Lock, Reply, Share2, Split, Trash2 } from "lucide-react";
 import { type ReactNode, type Ref, Suspense, useImperativeHandle, useRef, useState } from "react";
 import { Tab, TabList, TabPanel, Tabs } from "react-aria-components";
 import { accessTo } from "@/conversation/access";
 import { claim } from "@/conversation/claim";
 import { composeEmail } from "@/conversation/drafts/compose";
+import { discardDraft } from "@/conversation/drafts/discard";
 import { MODES, type Mode, setMode, useDraftStates } from "@/conversation/drafts/drafts";
 import { stageFiles } from "@/conversation/drafts/files";
 import { attempt } from "@/conversation/operations";
@@ -148,6 +149,19 @@ export function Composer({
       },
     ],
     isActive && access.canReply,
+  );
+  useCommands(
+    [
+      {
+        id: "composer.discard",
+        label: t("composer.discard"),
+        group: t("conversation.title"),
+        keywords: t("composer.discardKeywords"),
+        icon: Trash2,
+        run: () => discardDraft(id, mode, { isEmail: writesEmail }),
+      },
+    ],
+    isActive && drafts[mode] === "filled",
   );
   useImperativeHandle(ref, () => ({ attach: (files) => stageFiles(id, mode, files, { isEmail: writesEmail }) }));
   const editorProps = { conversation, isBlocked: Boolean(obstacle), wantsFocus };

@@ -1,20 +1,24 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { type Editor, EditorContent } from "@tiptap/react";
-import { ChevronDown, LayoutTemplate, Lock, SendHorizontal } from "lucide-react";
+import { ChevronDown, LayoutTemplate, Lock, SendHorizontal, Trash2 } from "lucide-react";
 import { type RefObject, useEffect } from "react";
+import { accessTo } from "@/conversation/access";
+import { discardDraft } from "@/conversation/drafts/discard";
 import { plainText } from "@/conversation/drafts/document";
 import { getDrafts, hasContent, type MessageMode, useDrafts } from "@/conversation/drafts/drafts";
 import { stageFiles } from "@/conversation/drafts/files";
 import { sendDraft } from "@/conversation/drafts/send";
+import { attempt, updateWithUndo } from "@/conversation/operations";
 import { useChannelAccounts } from "@/conversation/queries";
 import { SendMenu } from "@/conversation/scheduled/SendLater";
 import { scheduleDraft } from "@/conversation/scheduled/schedule";
-import { setTyping } from "@/data";
+import { setTyping, useSession } from "@/data";
 import { t } from "@/i18n";
 import { usePreferences } from "@/navigation/preferences";
 import { Button, IconButton, Kbd, useMediaQuery } from "@/ui";
 import styles from "./Composer.module.css";
 import { InteractiveButton } from "./interactive/InteractiveButton";
+import { type AfterSending, SendAndItems } from "./SendAndItems";
 import joined from "./SendButtons.module.css";
 import { SmsCount } from "./SmsCount";
 import { serialize } from "./serialize";
@@ -58,11 +62,21 @@ export function DraftEditor({ conversation, mode, isEmail, isBlocked, wantsFocus
   });
   const suggestions = useSuggestions(editor, id, conversation, mode);
 
-  function send() {
+  const setsStatus = accessTo(conversation, useSession()).canUpdate && !conversation.live;
+
+  function send(update?: AfterSending) {
     const current = getDrafts(id)[mode];
     if (isBlocked || !current || !hasContent(current)) return;
     setTyping(id, false);
     sendDraft(id, mode, serialize(current));
+    // A text that is too long stays in the draft.
+    if (update && !hasContent(getDrafts(id)[mode])) void attempt(() => updateWithUndo(conversation, update));
+    else editor.view.focus();
+  }
+
+  function discard() {
+    setTyping(id, false);
+    discardDraft(id, mode, { isEmail: false });
     editor.view.focus();
   }
 
@@ -101,6 +115,7 @@ export function DraftEditor({ conversation, mode, isEmail, isBlocked, wantsFocus
         {onTemplate && (
           <IconButton icon={LayoutTemplate} size="sm" label={t("composer.template.send")} onPress={onTemplate} />
         )}
+        {hasContent(draft) && <IconButton icon={Trash2} size="sm" label={t("composer.discard")} onPress={discard} />}
         <span className={styles.shortcut}>
           <Kbd shortcut={sendsOnEnter ? "enter" : "mod+enter"} />
         </span>
@@ -110,12 +125,15 @@ export function DraftEditor({ conversation, mode, isEmail, isBlocked, wantsFocus
             variant={mode === "reply" ? "primary" : "note"}
             icon={mode === "reply" ? SendHorizontal : Lock}
             isDisabled={isBlocked || !hasContent(draft)}
-            onPress={send}
+            onPress={() => send()}
           >
             {t(`composer.send.${mode}`)}
           </Button>
           {mode === "reply" && (
-            <SendMenu onSchedule={schedule}>
+            <SendMenu
+              onSchedule={schedule}
+              items={setsStatus && <SendAndItems conversation={conversation} onSend={send} />}
+            >
               <IconButton
                 size="sm"
                 variant="primary"

@@ -2,13 +2,15 @@ import { useState } from "react";
 import { type ConversationDialogProps, FormDialog } from "@/conversation/dialogs/FormDialog";
 import { flatten, paragraphs, plainText } from "@/conversation/drafts/document";
 import { useDrafts } from "@/conversation/drafts/drafts";
-import { SHARED_MARK } from "@/conversation/drafts/shared";
 import { sendMessage } from "@/conversation/outbox/send";
 import { useDirectory, useSession } from "@/data";
 import { MARKDOWN } from "@/data/body";
 import { t } from "@/i18n";
 import { Select } from "@/ui";
 import { serializeDocument } from "./serialize";
+
+/** The characters that a backslash makes literal in Markdown. */
+const PUNCTUATION = /[!-/:-@[-`{-~]/g;
 
 /** Copies the text of the reply that is being written to a note that mentions a colleague. */
 export function ShareDraftDialog({ conversation: { conversation }, onClose }: ConversationDialogProps) {
@@ -25,9 +27,9 @@ export function ShareDraftDialog({ conversation: { conversation }, onClose }: Co
     // A note cannot carry inline images.
     const content = flatten(doc).some(({ type }) => type === "image") ? paragraphs(text) : doc.content;
     const quote = serializeDocument({ type: "doc", content: [{ type: "blockquote", content }] });
-    const quoted = quote.media_type === MARKDOWN ? quote.text : text.replace(/^/gm, "> ");
-    const note = `${SHARED_MARK} ${t("composer.share.note", { name: person.name })}\n\n${quoted}`;
-    const body = { media_type: quote.media_type, text: note };
+    const quoted = quote.media_type === MARKDOWN ? quote.text : text.replace(PUNCTUATION, "\\$&").replace(/^/gm, "> ");
+    const note = `${t("composer.share.note", { name: person.name })}\n\n${quoted}`;
+    const body = { media_type: MARKDOWN, text: note };
     return sendMessage({ type: "note", conversation, body, mentions: [person.agent] });
   }
   return (

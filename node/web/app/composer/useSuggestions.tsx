@@ -1,7 +1,7 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { type Editor, type JSONContent, useEditorState } from "@tiptap/react";
-import { Plus } from "lucide-react";
+import { Plus, UsersRound } from "lucide-react";
 import { type ReactNode, useEffect, useId, useState } from "react";
 import { plainText } from "@/conversation/drafts/document";
 import { type Mode, updateDraft } from "@/conversation/drafts/drafts";
@@ -19,6 +19,8 @@ import { CannedDialog } from "./canned/lazy";
 import { personalQuery } from "./canned/queries";
 
 const MAX_SUGGESTIONS = 50;
+/** The server's limit for one note. */
+const MENTIONS_MAX = 16;
 const PERSONAL_MAX_AGE_MS = 10_000;
 /** A `/` or `@`, also full-width, at the start of a word, and the text from there to the cursor. */
 const TRIGGER = /(?<=^|[\s、。])([/@／＠])((?!\s)[^/@／＠\n]{0,40})$/;
@@ -48,7 +50,7 @@ export function useSuggestions(
 ) {
   const listId = useId();
   const session = useSession();
-  const agents = useDirectory().data?.agents ?? [];
+  const { agents = [], teams = [] } = useDirectory().data ?? {};
   const shared = useQueueResources("canned_response", conversation);
   const isAgent = useCan("conversations:handle");
   const personal = useQuery({ ...personalQuery, enabled: isAgent }).data ?? [];
@@ -110,20 +112,26 @@ export function useSuggestions(
     return [...found, { id: "new", label, leading: <Plus size={14} />, insert: () => setCreating(true) }];
   }
   function colleagues(query: string): Suggestion[] {
-    return agents
-      .filter(
-        ({ agent, bot, disabled, name }) =>
-          !disabled && agent !== session.agent && !bot && ` ${name.toLowerCase()}`.includes(` ${query}`),
-      )
+    const matches = (name: string) => ` ${name.toLowerCase()}`.includes(` ${query}`);
+    const people = agents.filter(({ agent, bot, disabled }) => !disabled && agent !== session.agent && !bot);
+    const mention = (members: typeof people) => () =>
+      editor.commands.insertContent(
+        members.flatMap(({ agent, name }) => [
+          { type: "mention", attrs: { id: agent, label: name } },
+          { type: "text", text: " " },
+        ]),
+      );
+    const ofPeople = people
+      .filter(({ name }) => matches(name))
       .slice(0, MAX_SUGGESTIONS)
-      .map((member) => ({
-        ...agentItem(member, presenceOf(member.agent)),
-        insert: () =>
-          editor.commands.insertContent([
-            { type: "mention", attrs: { id: member.agent, label: member.name } },
-            { type: "text", text: " " },
-          ]),
-      }));
+      .map((member) => ({ ...agentItem(member, presenceOf(member.agent)), insert: mention([member]) }));
+    const ofTeams = teams.flatMap(({ name }): Suggestion[] => {
+      const [label, members] = [displayName("team", name), people.filter((one) => one.teams.includes(name))];
+      if (!matches(label) || !members.length || members.length > MENTIONS_MAX) return [];
+      const description = t("composer.mentionTeam", { count: members.length });
+      return [{ id: `team ${name}`, label, description, leading: <UsersRound size={14} />, insert: mention(members) }];
+    });
+    return [...ofPeople, ...ofTeams];
   }
 
   const isCanned = trigger?.character === "/";

@@ -11,11 +11,13 @@ interface ToastOptions {
   action?: { label: string; run: () => unknown };
   /** Shows the toast until this aborts, instead of for a fixed time. */
   until?: AbortSignal;
+  /** Called when the toast has gone without Undo. */
+  onExpire?: () => unknown;
   /** Names the toasts that `toast.dismiss` closes together. */
   group?: "notifications";
 }
 
-interface Message extends Omit<ToastOptions, "undo" | "until"> {
+interface Message extends Omit<ToastOptions, "undo" | "until" | "onExpire"> {
   text: string;
   isUndo: boolean;
   tone: "neutral" | "success" | "danger";
@@ -25,8 +27,15 @@ const MAX_VISIBLE = 3;
 const queue = new Aria.UNSTABLE_ToastQueue<Message>();
 
 function show(tone: Message["tone"], text: string, options: ToastOptions = {}): void {
-  const { undo, action, description, until, group } = options;
-  const button = undo ? { label: t("common.undo"), run: undo } : action;
+  const { undo, action, description, until, group, onExpire } = options;
+  let isUndone = false;
+  function runUndo() {
+    isUndone = true;
+    return undo?.();
+  }
+  // A toast closes just before its button's action runs.
+  const onClose = onExpire && (() => queueMicrotask(() => isUndone || onExpire()));
+  const button = undo ? { label: t("common.undo"), run: runUndo } : action;
   // Old toasts are closed rather than held back, or a stale Undo would reappear later.
   for (const [index, { key, content }] of [...queue.visibleToasts].entries()) {
     const isRepeat = content.text === text && content.description === description;
@@ -35,7 +44,7 @@ function show(tone: Message["tone"], text: string, options: ToastOptions = {}): 
   const timeout = button || tone === "danger" ? 10_000 : 5000;
   const key = queue.add(
     { tone, text, description, group, action: button, isUndo: Boolean(undo) },
-    until ? {} : { timeout },
+    until ? { onClose } : { timeout, onClose },
   );
   until?.addEventListener("abort", () => queue.close(key));
 }

@@ -1,6 +1,6 @@
 import type { Conversation } from "@kaiwa/sdk";
 import { queryOptions, useQuery } from "@tanstack/react-query";
-import { Check, ChevronDown, Forward, Hourglass, Reply, ReplyAll, SendHorizontal, Split } from "lucide-react";
+import { ChevronDown, Forward, Reply, ReplyAll, SendHorizontal, Split } from "lucide-react";
 import { type RefObject, useState } from "react";
 import { allAddresses } from "@/contacts/display";
 import { useContact } from "@/contacts/queries";
@@ -9,12 +9,12 @@ import { composeEmail } from "@/conversation/drafts/compose";
 import { type Draft, type EmailAction, hasContent, type Mode, useDrafts } from "@/conversation/drafts/drafts";
 import { focusComposer } from "@/conversation/drafts/focus";
 import { applyUpdate, attempt } from "@/conversation/operations";
-import { useQueueResources } from "@/conversation/queries";
 import { SendMenu } from "@/conversation/scheduled/SendLater";
 import { ApiError, api, customerName, errorMessage, queryClient, unwrap, useSession } from "@/data";
 import { t } from "@/i18n";
-import { Banner, Button, IconButton, Kbd, Menu, MenuItem, MenuTrigger, toast } from "@/ui";
+import { Banner, Button, formatDateTime, IconButton, Kbd, Menu, MenuItem, MenuTrigger, toast } from "@/ui";
 import composer from "../Composer.module.css";
+import { type AfterSending, SendAndItems } from "../SendAndItems";
 import { EmailEditor } from "./EmailEditor";
 import { type Envelope, envelopeOf, isSendable, submitEmail } from "./message";
 import { isSameAddress } from "./recipients";
@@ -103,20 +103,22 @@ export function ConversationEmail({ conversation, mode, isBlocked, wantsFocus }:
   const draft = useDrafts(id)[mode] ?? {};
   const { defaults, error, refetch, load } = useDefaults(conversation, mode, draft);
   const email = envelopeOf(mode, draft.email, defaults);
-  const dispositions = useQueueResources("disposition", conversation);
   const setsStatus = accessTo(conversation, useSession()).canUpdate && !conversation.live;
   const unverified = defaults?.unverified.filter((address) => includes(email, address)) ?? [];
   const expired = defaults?.expired?.filter((address) => !includes(email, address)) ?? [];
   const isDisabled = isBlocked || !isSendable(draft);
 
   /** `update` waits for the email, and is dropped if that is undone or refused. */
-  async function send(update?: { status: "pending" | "resolved"; disposition?: string }) {
+  async function send(update?: AfterSending) {
     try {
       if (isBlocked || !submitEmail(id, mode, defaults ?? (await load()), () => ({ conversation: id }))) return;
       if (!update) return focusComposer(id);
       if (!(await applyUpdate(conversation, update))) return;
       // An Undo button here would replace the email's, and seem to recall it.
-      toast.success(t("composer.email.sent"), { description: t(`conversation.done.${update.status}`, { number }) });
+      const time = update.snoozed_until_ms ? formatDateTime(update.snoozed_until_ms) : "";
+      toast.success(t("composer.email.sent"), {
+        description: t(`conversation.done.${update.status}`, { number, time }),
+      });
     } catch (failure) {
       const isWithdrawn = failure instanceof ApiError && failure.code === "unsent_message";
       if (isWithdrawn) toast(t("composer.email.staysOpen", { number }));
@@ -173,23 +175,7 @@ export function ConversationEmail({ conversation, mode, isBlocked, wantsFocus }:
       {(setsStatus || mode === "reply") && (
         <SendMenu
           onSchedule={mode === "reply" ? schedule : undefined}
-          items={
-            setsStatus && (
-              <>
-                <MenuItem icon={Hourglass} onAction={() => send({ status: "pending" })}>
-                  {t("composer.email.sendPending")}
-                </MenuItem>
-                <MenuItem icon={Check} onAction={() => send({ status: "resolved" })}>
-                  {t("composer.email.sendResolve")}
-                </MenuItem>
-                {dispositions.map(({ name }) => (
-                  <MenuItem key={name} icon={Check} onAction={() => send({ status: "resolved", disposition: name })}>
-                    {t("composer.email.sendResolveAs", { name })}
-                  </MenuItem>
-                ))}
-              </>
-            )
-          }
+          items={setsStatus && <SendAndItems conversation={conversation} onSend={send} />}
         >
           <IconButton
             size="sm"

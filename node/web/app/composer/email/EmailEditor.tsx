@@ -4,6 +4,7 @@ import clsx from "clsx";
 import { ImagePlus, MessageSquareQuote, Signature, Trash2 } from "lucide-react";
 import { type DragEvent, type KeyboardEvent, type ReactNode, type RefObject, useState } from "react";
 import { FileTrigger } from "react-aria-components";
+import { discardDraft } from "@/conversation/drafts/discard";
 import {
   type EmailFields,
   hasContent,
@@ -12,13 +13,13 @@ import {
   updateDraft,
   useDrafts,
 } from "@/conversation/drafts/drafts";
-import { deleteFiles, stageFiles, storeFiles } from "@/conversation/drafts/files";
+import { stageFiles, storeFiles } from "@/conversation/drafts/files";
 import { IMAGE_TYPES } from "@/conversation/transcript/Attachment";
 import { Markdown } from "@/conversation/transcript/Markdown";
 import { useCan } from "@/data";
 import { t } from "@/i18n";
 import { Isolated } from "@/navigation/Isolated";
-import { Banner, Button, ConfirmDialog, IconButton, ToggleIconButton } from "@/ui";
+import { Banner, Button, IconButton, ToggleIconButton } from "@/ui";
 import composer from "../Composer.module.css";
 import joined from "../SendButtons.module.css";
 import { Tools } from "../Tools";
@@ -65,7 +66,6 @@ export function EmailEditor({
   const draft = useDrafts(id)[mode] ?? {};
   const email = envelopeOf(mode, draft.email, defaults);
   const isForward = email.action === "forward";
-  const [isDiscarding, setDiscarding] = useState(false);
   const canSign = useCan("conversations:handle");
   const [isSigning, setSigning] = useState(false);
   // Until the user starts writing, the previews would only take room from the transcript.
@@ -126,10 +126,6 @@ export function EmailEditor({
     // Events also bubble here from dialogs, and a focused button handles Enter itself.
     const isInField = target instanceof Element && currentTarget.contains(target) && !target.closest("button");
     if (isInField && isSendKey(nativeEvent) && !isComposing(nativeEvent) && !nativeEvent.repeat) onSend();
-  }
-  function discard() {
-    updateDraft(id, mode, ({ next }) => next ?? {});
-    void deleteFiles(draft);
   }
 
   return (
@@ -223,8 +219,8 @@ export function EmailEditor({
           <IconButton
             icon={Trash2}
             size="sm"
-            label={t("composer.email.discard")}
-            onPress={() => (hasContent(draft) ? setDiscarding(true) : discard())}
+            label={t("composer.discard")}
+            onPress={() => discardDraft(id, mode, { isEmail: true })}
           />
         )}
         <div className={clsx(joined.buttons, styles.send)}>{children}</div>
@@ -233,18 +229,6 @@ export function EmailEditor({
         <Isolated onError={() => setSigning(false)}>
           <SignatureDialog onClose={() => setSigning(false)} />
         </Isolated>
-      )}
-      {isDiscarding && (
-        <ConfirmDialog
-          isOpen
-          isDanger
-          title={t("composer.email.discard")}
-          confirmLabel={t("common.delete")}
-          onConfirm={discard}
-          onOpenChange={setDiscarding}
-        >
-          {t("composer.email.discardWarning")}
-        </ConfirmDialog>
       )}
     </div>
   );

@@ -160,6 +160,14 @@ export function updateDraft(conversation: string, mode: Mode, update: (draft: Dr
   save(conversation, { ...drafts, mode: drafts.mode ?? mode, [mode]: update(drafts[mode] ?? {}) });
 }
 
+/** Returns an earlier draft together with what the user has written since. */
+export function joinDrafts(earlier: Draft, newer: Draft, { isEmail = false } = {}): Draft {
+  if (isEmail) return { ...earlier, next: isWorthKeeping(newer) ? newer : undefined };
+  const content = [earlier.doc, newer.doc].flatMap((part) => (plainText(part) ? (part?.content ?? []) : []));
+  const doc = content.length ? { type: "doc", content } : undefined;
+  return { ...earlier, ...newer, doc, files: [...(earlier.files ?? []), ...(newer.files ?? [])] };
+}
+
 /** Appends plain text or formatted blocks to the reply without changing the selected tab. */
 export function appendToReply(conversation: string, text: string | JSONContent[]): void {
   updateDraft(conversation, "reply", (draft) => {

@@ -8,8 +8,7 @@ import { t } from "@/i18n";
 import { toast } from "@/ui";
 import { confirmationOf } from "../describeChange";
 import { NEW_EMAIL, useNewConversationOpen } from "../drafts/compose";
-import { plainText } from "../drafts/document";
-import { isWorthKeeping, setMode, updateDraft } from "../drafts/drafts";
+import { joinDrafts, setMode, updateDraft } from "../drafts/drafts";
 import { dropRecipient } from "../drafts/dropRecipient";
 import { deleteFiles } from "../drafts/files";
 import { focusComposer } from "../drafts/focus";
@@ -83,16 +82,12 @@ function restoreDraft(item: OutgoingMessage | OutgoingEmail, error?: string): vo
     for (const { uploaded: file } of item.posted ? [] : files) {
       if (file) unwrap(api.DELETE("/v1/files/{file}", { params: { path: { file } } })).catch(console.warn);
     }
-    updateDraft(conversation, mode, (newer) => ({ ...draft, error, next: isWorthKeeping(newer) ? newer : undefined }));
+    updateDraft(conversation, mode, (newer) => joinDrafts({ ...draft, error }, newer, { isEmail: true }));
   } else {
     void deleteFiles({ files: files.filter(({ uploaded }) => uploaded) });
     // A file keeps the path of its upload, which may have posted it.
     const unsent = files.filter(({ uploaded }) => !uploaded);
-    updateDraft(conversation, mode, (newer) => {
-      const content = [draft.doc, newer.doc].flatMap((part) => (plainText(part) ? (part?.content ?? []) : []));
-      const doc = content.length ? { type: "doc", content } : undefined;
-      return { ...draft, ...newer, doc, files: [...unsent, ...(newer.files ?? [])] };
-    });
+    updateDraft(conversation, mode, (newer) => joinDrafts({ ...draft, files: unsent }, newer));
   }
   deleteOutgoing(item.id);
 }

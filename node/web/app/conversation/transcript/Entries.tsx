@@ -15,7 +15,6 @@ import {
   chatReceipts,
   type Fold,
   foldEvents,
-  hasFailed,
   receiptOf,
   toneOf,
   withoutInternal,
@@ -54,8 +53,7 @@ const Day = ({ at, isPrinted }: { at: number; isPrinted: boolean }) => (
   <p className={styles.day}>{(isPrinted ? formatDate : formatDay)(at)}</p>
 );
 
-type EntryProps = Row &
-  Omit<ComponentProps<typeof Message>, "row" | "author" | "tone"> & { showsMerged: boolean; isSpam: boolean };
+type EntryProps = Row & Omit<ComponentProps<typeof Message>, "row" | "author" | "tone"> & { showsMerged: boolean };
 
 // Rows are rebuilt for each new entry, but their fields keep their identity.
 const Entry = memo(function Entry({
@@ -65,7 +63,6 @@ const Entry = memo(function Entry({
   isEmailed,
   translates,
   showsMerged,
-  isSpam,
   ...row
 }: EntryProps) {
   const names = useNames();
@@ -82,15 +79,12 @@ const Entry = memo(function Entry({
   ) : showsMerged && content.kind === "merged" ? (
     <MergedConversation id={content.conversation} title={describeEvent(content, names)} />
   ) : (
-    <p
-      className={styles.event}
-      data-failed={(content.kind === "automation" && content.results.some(hasFailed)) || undefined}
-    >
+    <p className={styles.event} data-failed={row.hasFailedAction || undefined}>
       {content.kind === "note" ? (
         <Suspense>
           <AudioNote entry={row.entry} event={audioNote(row.entry, "event")} />
         </Suspense>
-      ) : content.kind === "closed" && isSpam ? (
+      ) : content.kind === "closed" && row.isSpam ? (
         t("conversation.event.closedAsSpam")
       ) : (
         describeEvent(content, names)
@@ -148,16 +142,6 @@ export function Entries({ conversation, rows: all }: { conversation: Conversatio
   const merges = conversation.merged?.map((id) =>
     rows.findLast(({ entry: { content } }) => content.kind === "merged" && content.conversation === id),
   );
-  // Marking as spam also closes, and both entries have the same time.
-  // This runs outside the error boundary of each entry, so it must tolerate one without a change.
-  const spamTimes = rows.flatMap(({ entry }) =>
-    !isMalformed(entry) &&
-    entry.content.kind === "updated" &&
-    entry.content.change?.field === "spam" &&
-    entry.content.change.value
-      ? entry.at_ms
-      : [],
-  );
   const customer = customerName(conversation);
   const elements = new Map(
     rows.map((row, index) => [
@@ -171,7 +155,6 @@ export function Entries({ conversation, rows: all }: { conversation: Conversatio
           isEmailed={receipts[index] === "emailed"}
           channel={conversation.channel}
           translates={translates && index >= rows.length - TRANSLATED_ROWS}
-          isSpam={spamTimes.includes(row.entry.at_ms)}
           showsMerged={Boolean(merges?.includes(row))}
         />
       </ErrorBoundary>,

@@ -4,7 +4,6 @@ import clsx from "clsx";
 import { Ban, BellRing, Check, CheckCheck, CircleAlert, Clock, EyeOff, Lock, Mail } from "lucide-react";
 import { type ReactNode, Suspense, use, useState } from "react";
 import { errorMessage, useConversation, useNames, useSession } from "@/data";
-import { MARKDOWN } from "@/data/body";
 import { loadCatalog, t, withCatalogs } from "@/i18n";
 import { Isolated } from "@/navigation/Isolated";
 import { lazyPage } from "@/navigation/lazyPage";
@@ -21,7 +20,6 @@ import {
   usePrintJob,
 } from "@/ui";
 import { accessTo } from "../access";
-import { sharedDraftIn } from "../drafts/shared";
 import type { PendingText } from "../outbox/message";
 import { discardOutgoing, retryOutgoing, sendMessage } from "../outbox/send";
 import { Attachment } from "./Attachment";
@@ -40,7 +38,7 @@ const EmailCard = lazyPage(
 );
 
 const MessageActions = lazyPage(() => import("./MessageActions"), "MessageActions");
-const UseAsReply = lazyPage(() => import("./UseAsReply"), "UseAsReply");
+const NoteActions = lazyPage(() => import("./NoteActions"), "NoteActions");
 
 export const AudioNote = lazyPage(() => withCatalogs(import("./AudioNote"), "audio"), "AudioNote");
 
@@ -226,7 +224,6 @@ export function Message({ row, author, tone, customer, channel, receipt, isEmail
     ) : (
       <Undelivered entry={row.entry} reason={describeFailure(failure)} />
     );
-  const sharedDraft = content.kind === "note" && Editor && !isUnsent(row) && sharedDraftIn(content.body.text);
   const plain =
     content.kind === "file" ? (
       <Attachment file={content} plays={content.media_type.startsWith("audio/")} />
@@ -271,6 +268,13 @@ export function Message({ row, author, tone, customer, channel, receipt, isEmail
               </Suspense>
             </ErrorBoundary>
           )}
+          {content.kind === "note" && !isUnsent(row) && !isEditing && (
+            <ErrorBoundary fallback={null}>
+              <Suspense>
+                <NoteActions row={row} body={content.body} />
+              </Suspense>
+            </ErrorBoundary>
+          )}
           {footer}
         </>
       }
@@ -297,17 +301,6 @@ export function Message({ row, author, tone, customer, channel, receipt, isEmail
         <p className={styles.edited} title={formatDateTime(row.revision.at_ms)}>
           {t("conversation.revise.edited")}
         </p>
-      )}
-      {sharedDraft && !isEditing && (
-        <ErrorBoundary fallback={null}>
-          <Suspense>
-            <UseAsReply
-              conversation={row.entry.conversation}
-              text={sharedDraft}
-              isMarkdown={"body" in content && content.body.media_type === MARKDOWN}
-            />
-          </Suspense>
-        </ErrorBoundary>
       )}
       {row.transcripts?.map((entry) => (
         <Suspense key={entry.seq}>

@@ -9,12 +9,10 @@ import { accessTo } from "../access";
 import { MoveNoteDialog } from "../dialogs/MoveNoteDialog";
 import { RedactDialog } from "../dialogs/RedactDialog";
 import { DeleteEntryDialog, EntryHistoryDialog } from "../dialogs/revisions";
-import { paragraphs } from "../drafts/document";
-import { insertIntoDraft } from "../drafts/drafts";
-import { focusComposer } from "../drafts/focus";
 import { excerptOf } from "./chat/model";
 import styles from "./Message.module.css";
 import { NotRecallable } from "./NotRecallable";
+import { quoteInReply } from "./quote";
 import { linkTo } from "./reveal";
 import { authorOf, isUnsent, type Tone } from "./rows";
 import { useSaveAsCanned } from "./saveAsCanned";
@@ -51,15 +49,10 @@ export function MessageActions({ row, tone, isEmailed, onEdit }: MessageActionsP
   const saveAsCanned = useSaveAsCanned(row);
   const split = useSplit(row);
   // A note must not reach the customer by one click, and only a screen with a composer offers Edit.
-  const canQuote = tone === "incoming" && onEdit && conversation && accessTo(conversation, session).canReply;
-  function quote() {
-    insertIntoDraft(entry.conversation, [
-      { type: "blockquote", content: paragraphs(excerptOf(row)) },
-      ...paragraphs(""),
-    ]);
-    // The menu first returns the focus to its button.
-    setTimeout(() => focusComposer(entry.conversation));
-  }
+  const isPublic = (tone === "incoming" || tone === "outgoing") && !isUnsent(row);
+  const canQuote =
+    isPublic && onEdit && conversation && !conversation.merged_into && accessTo(conversation, session).canReply;
+  const isMarkdown = tone === "outgoing" && "body" in entry.content && entry.content.body.media_type === MARKDOWN;
   if (isUnsent(row) && !canRedact && !canAudit) return null;
   return (
     <>
@@ -83,7 +76,7 @@ export function MessageActions({ row, tone, isEmailed, onEdit }: MessageActionsP
             </MenuItem>
           )}
           {canQuote && entry.content.kind === "message" && (
-            <MenuItem icon={TextQuote} onAction={quote}>
+            <MenuItem icon={TextQuote} onAction={() => quoteInReply(entry.conversation, excerptOf(row), isMarkdown)}>
               {t("conversation.quoteReply")}
             </MenuItem>
           )}

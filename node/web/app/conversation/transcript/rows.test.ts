@@ -133,3 +133,26 @@ test("only kaiwa's own notes become a transcript or an event", () => {
   expect(result[0]?.transcripts?.map(({ seq }) => seq)).toEqual([2]);
   expect(result.map(({ entry }) => authorOf(entry)?.role)).toEqual(["customer", undefined, "agent", "supervisor"]);
 });
+
+test("an entry that cannot be read becomes a malformed row, and the others stay", () => {
+  const odd = [{ kind: "automation" }, { kind: "updated" }] as Content[];
+  const result = rows([0, reply], ...odd.map((content): [number, Content] => [1, content]), [2, note]);
+  expect(foldEvents(result).map(({ lead }) => lead.entry.content.kind)).toEqual([
+    "message",
+    "malformed",
+    "malformed",
+    "note",
+  ]);
+});
+
+test("a note keeps each member's reactions until they are taken back", () => {
+  const react = (agent: string, removed = false): Content => ({
+    kind: "note_reaction",
+    of: 1,
+    agent,
+    emoji: "eyes",
+    removed,
+  });
+  const result = rows([0, note], [1, react("mia")], [1, react("ken")], [1, react("ken")], [2, react("mia", true)]);
+  expect(result.map((row) => row.noteReactions?.map(({ agent }) => agent))).toEqual([["ken"]]);
+});

@@ -1,4 +1,4 @@
-import { isMalformed, type Schemas, type TranscriptEntry } from "@kaiwa/sdk";
+import { asMalformed, isMalformed, type Schemas, type TranscriptEntry } from "@kaiwa/sdk";
 import { isDelayed, isEcho } from "./chat/model";
 import type { ChannelEvent, Row } from "./types";
 
@@ -90,23 +90,30 @@ export function scheduledVersion(entries: readonly TranscriptEntry[]): number | 
   return unsent.size ? version : undefined;
 }
 
-/** Groups entries, and folds those that describe a message, such as a delivery failure, into its row. */
+/**
+ * Groups entries, and folds those that describe a message, such as a delivery failure, into its row.
+ *
+ * An entry that cannot be read becomes a malformed row. Code that scans all rows must therefore use only what
+ * `checkEntry` guarantees, and get anything else from a field of the row that is set here.
+ */
 export function buildRows(entries: readonly TranscriptEntry[]): Row[] {
   const rows: Row[] = [];
   const bySeq = new Map<number, Row>();
   /** The latest email or chat message that lists each file. A forward lists the files of an earlier email again. */
   const byFile = new Map<string, Row>();
   let subject: string | undefined;
+  /** Marking as spam also closes, and both entries have the same time. */
+  const spamTimes = new Set<number>();
   function addRow(entry: TranscriptEntry): Row {
     const row = { entry, startsDay: true, startsGroup: true };
     rows.push(row);
     bySeq.set(entry.seq, row);
     return row;
   }
-  for (const [index, entry] of entries.entries()) {
+  function read(entry: TranscriptEntry, index: number): void {
     const { content } = entry;
     // The notice that carries a revision's text reports no redaction.
-    if (content.kind === "redacted" && entries[index - 1]?.content.kind === "entry_revised") continue;
+    if (content.kind === "redacted" && entries[index - 1]?.content.kind === "entry_revised") return;
     const target = "of" in content ? bySeq.get(content.of ?? 0) : content.kind === "file" && byFile.get(content.file);
     const spoken = bySeq.get(Number(audioNote(entry, "transcript-of")));
     if (spoken && !spoken.email) {
@@ -144,12 +151,32 @@ export function buildRows(entries: readonly TranscriptEntry[]): Row[] {
     } else if (content.kind === "scheduled_reply") {
       // Any other status shows as the reply itself.
       if (content.status === "canceled") addRow(entry);
+    } else if (content.kind === "note_reaction") {
+      if (!target) return;
+      const others = (target.noteReactions ?? []).filter(
+        ({ agent, emoji }) => agent !== content.agent || emoji !== content.emoji,
+      );
+      target.noteReactions = content.removed ? others : [...others, content];
+    } else if (content.kind === "automation") {
+      addRow(entry).hasFailedAction = content.results.some(hasFailed);
     } else if (!isOriginalEmail(entry)) {
+      if (content.kind === "updated" && content.change.field === "spam" && content.change.value)
+        spamTimes.add(entry.at_ms);
       addRow(entry);
+    }
+  }
+  for (const [index, entry] of entries.entries()) {
+    const count = rows.length;
+    try {
+      read(entry, index);
+    } catch {
+      rows.length = count;
+      addRow(asMalformed(entry));
     }
   }
   // A message's group member and time are known only from a later entry.
   for (const [index, row] of rows.entries()) {
+    if (row.entry.content.kind === "closed") row.isSpam = spamTimes.has(row.entry.at_ms);
     const last = rows[index - 1];
     if (!last || dayOf(last.entry) !== dayOf(row.entry)) continue;
     const isApart = row.entry.at_ms - last.entry.at_ms > GROUP_GAP_MS || isDelayed(row) || isDelayed(last);
@@ -191,10 +218,8 @@ const PROMINENT = [
 /** How long after an SLA alert a rule's run counts as its effect. Entries do not record their trigger. */
 const EFFECT_MS = 60_000;
 
-function isFoldable({ entry }: Row): boolean {
-  if (authorOf(entry) || isMalformed(entry)) return false;
-  const { content } = entry;
-  return content.kind === "automation" ? !content.results.some(hasFailed) : !PROMINENT.includes(content.kind);
+function isFoldable({ entry, hasFailedAction }: Row): boolean {
+  return !authorOf(entry) && !isMalformed(entry) && !hasFailedAction && !PROMINENT.includes(entry.content.kind);
 }
 
 /** Rows that take one line until the user expands them. */

@@ -1,6 +1,7 @@
 import type { EntryContent, Schemas, TranscriptEntry } from "@kaiwa/sdk";
 
 export type ChannelEvent = Extract<EntryContent, { kind: "channel_event" }>;
+type NoteReaction = Extract<EntryContent, { kind: "note_reaction" }>;
 
 /** A transcript entry, with the information that other entries add to it. */
 export interface Row {
@@ -30,6 +31,12 @@ export interface Row {
   revision?: TranscriptEntry;
   /** Every change of a reaction, oldest first. */
   reactions?: ChannelEvent[];
+  /** The current reactions of staff to a note. */
+  noteReactions?: NoteReaction[];
+  /** Whether this is a rule's or macro's run in which an action failed. */
+  hasFailedAction?: boolean;
+  /** Whether this event closed the conversation as spam. */
+  isSpam?: boolean;
   /** Whether the author deleted the message on the messaging service. */
   isDeleted?: boolean;
   /** Whether staff have moved the message to a new conversation. */

@@ -41,7 +41,9 @@ export function usePropertyCommands(current: Conversation, isActive: boolean): v
             if_unassigned: !assignee,
           }),
         ),
-      ...(assignee ? [command("unassign", "", { assignee: null })] : []),
+      ...(assignee
+        ? [{ ...command("unassign", "", { assignee: null }), keywords: t("conversation.keywords.unassign") }]
+        : []),
       ...PRIORITIES.map((priority) => command("priority", priorityLabel(priority), { priority })),
       ...teams.map(({ name }) => command("team", name, { team: name })),
       ...allTags

@@ -1,8 +1,9 @@
 import type { TranscriptEntry } from "@kaiwa/sdk";
 import { useMutation } from "@tanstack/react-query";
-import { Copy, Download, Ellipsis, Eraser, Forward, Link, Reply, ReplyAll, Type } from "lucide-react";
+import { Copy, Download, Ellipsis, Eraser, Forward, Link, Reply, ReplyAll, TextQuote, Type } from "lucide-react";
 import { useState } from "react";
 import { api, errorMessage, unwrap, useCan, useConversation, useSession } from "@/data";
+import { MARKDOWN } from "@/data/body";
 import { t } from "@/i18n";
 import { Banner, Button, copyText, IconButton, Menu, MenuItem, MenuSeparator, MenuTrigger } from "@/ui";
 import { accessTo } from "../../access";
@@ -12,6 +13,8 @@ import { composeEmail } from "../../drafts/compose";
 import type { EmailAction } from "../../drafts/drafts";
 import { downloadFile } from "../Attachment";
 import { NotRecallable } from "../NotRecallable";
+import { quoteInReply } from "../quote";
+import { splitQuoted } from "../quotes";
 import { linkTo } from "../reveal";
 import { authorOf, fileEntryOf, toneOf } from "../rows";
 import { useSaveAsCanned } from "../saveAsCanned";
@@ -59,6 +62,8 @@ export function EmailActions({ row, text, format }: EmailActionsProps) {
         ? { action, to: [email.from], subject: email.subject }
         : { action, inReplyTo: email.of },
     );
+  const isMarkdown =
+    toneOf(entry) === "outgoing" && "body" in entry.content && entry.content.body.media_type === MARKDOWN;
   const original = fileEntryOf(row, email.original);
   return (
     <div className={styles.actions}>
@@ -80,6 +85,14 @@ export function EmailActions({ row, text, format }: EmailActionsProps) {
               {t(`email.action.${action}`)}
             </MenuItem>
           ))}
+          {answers.includes("reply") && text && (
+            <MenuItem
+              icon={TextQuote}
+              onAction={() => quoteInReply(entry.conversation, splitQuoted(text).text, isMarkdown)}
+            >
+              {t("conversation.quoteReply")}
+            </MenuItem>
+          )}
           {answers.length > 0 && <MenuSeparator />}
           <MenuItem icon={Copy} onAction={() => copyText(text)}>
             {t("common.copy")}

@@ -33,7 +33,7 @@ enum NoteEmoji {
     ThumbsUp,
     /// It is done.
     Check,
-    /// Somebody is looking into it.
+    /// The member is looking into it.
     Eyes,
     /// Thanks.
     Thanks,

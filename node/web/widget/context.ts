@@ -25,6 +25,10 @@ export interface MessengerOptions {
   attributes?(): Attributes;
   /** Obtains a token and calls `connect`, unless there is a usable connection. Shows any failure itself. */
   ensureConnected?(): Promise<void>;
+  /** Whether the customer is an anonymous visitor, whom only this browser's storage identifies. */
+  isVisitor?(): boolean;
+  /** Removes the visitor and their chats from this browser. */
+  forgetVisitor?(): void;
   open?(): void;
   /** Handles the close button. Without it, the header has none. */
   close?(): void;

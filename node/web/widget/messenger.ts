@@ -46,7 +46,7 @@ export class Messenger {
   readonly draft: Draft;
   settings: Settings | undefined;
   /** What the workspace offers. The full-page chat knows this without a widget's settings. */
-  features: Pick<Settings, "callbacks" | "transcript_email" | "email_replies"> | undefined;
+  features: Pick<Settings, "callbacks" | "transcript_email" | "email_replies" | "open_chats_max"> | undefined;
   /** Overrides the theme in the settings. */
   theme: Theme | undefined;
   chat: Chat | undefined;

@@ -39,6 +39,10 @@ test("the home screen leads with search and conversations, and keeps the form fo
   await page.route("**/v1/articles/search", (route) =>
     route.continue({ postData: route.request().postData()?.replace("report_failure", "future_field") }),
   );
+  await page.getByRole("button", { name: "No", exact: true }).click();
+  await page.getByRole("button", { name: "Chat with us" }).click();
+  await expect(chat.firstMessage).toBeFocused();
+  await page.getByRole("button", { name: "Back" }).click();
   await search.fill("gift wrapping");
   await chat.shows("No articles found.");
 
@@ -63,7 +67,7 @@ test("the home screen leads with search and conversations, and keeps the form fo
   await chat.shows("Yes, within 30 days.", "#history");
   expect(await top("#history"), "an open chat comes first").toBeLessThan(await top("#articles"));
   await mia.close(id, { disposition: "Answered" });
-  await chat.shows("Ended", "#history");
+  await chat.shows(/#\d+ · Resolved/, "#history");
   expect(await top("#articles")).toBeLessThan(await top("#history"));
   expect(await top("#history")).toBeLessThan(await top("#contact"));
   await checkPage(page, "home-history");

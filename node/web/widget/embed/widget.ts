@@ -59,6 +59,8 @@ export class Widget {
         widget: id,
         attributes: () => this.#allAttributes(),
         ensureConnected: () => this.#connect(),
+        isVisitor: () => !this.identity.signed,
+        forgetVisitor: () => this.#forgetCustomer(),
         open: () => this.setOpen(true),
         close: () => this.setOpen(false),
         resize: () => {

@@ -3,6 +3,7 @@ import { ChevronDown, Search } from "lucide";
 import type { Attributes } from "../context";
 import { addStyles, h, icon, memo, setChildren } from "../dom";
 import { errorText, language, t } from "../i18n";
+import { link } from "../links";
 import type { Messenger } from "../messenger";
 import { report } from "../parts";
 import css from "../styles/articles.css?inline";
@@ -42,15 +43,23 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
   const element = h("section", { id: "articles", className: "card" }, label, results);
   const heading = h("h3", {}, t("articles.heading"));
   const browse = h("h3", {}, t("articles.browse"));
-  const featured = memo((http: RestClient) =>
-    http.json<Schemas["FeaturedArticles"]>("GET", `/v1/articles/featured?language=${language}`).catch(report),
-  );
+  const featured = memo(async (http: RestClient) => {
+    const path = `/v1/articles/featured?language=${language}`;
+    const result = await http.json<Schemas["FeaturedArticles"]>("GET", path).catch(report);
+    isEmpty = result?.articles.length === 0;
+    all = result?.url ? h("p", {}, link(result.url, t("articles.all"))) : undefined;
+    messenger.update();
+    return result;
+  });
   const questions = () => [messenger.isWriting ? messenger.draft.text.trim() : "", field.value.trim()];
   const question = () => questions().find(Boolean) ?? "";
   // An article stays expanded while the customer types, and gets only one vote.
   const rendered = new Map<string, HTMLElement>();
   const unanswered = new Set<string>();
   let timer: number | undefined;
+  /** Whether the workspace has no public article, so that there is nothing to search. */
+  let isEmpty = false;
+  let all: HTMLElement | undefined;
 
   function render({ name, title, language: lang }: Article) {
     const voteButton = (helpful: boolean) => {
@@ -59,6 +68,8 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
         if (helpful) unanswered.clear();
         else if (question()) unanswered.add(question());
         vote.replaceChildren(t(helpful ? "articles.helpful" : "articles.unhelpful"));
+        if (!helpful)
+          vote.append(h("button", { className: "chip", onclick: () => messenger.goHome(true) }, t("articles.chat")));
         vote.focus();
       };
       return h("button", { className: "chip", onclick }, t(helpful ? "common.yes" : "common.no"));
@@ -80,6 +91,7 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
           import("./article"),
         ]);
         if (content) body.replaceChildren(...renderArticle(content, messenger.url("/")));
+        if (content?.url) body.append(h("p", {}, link(content.url, t("articles.open"))));
       } catch (error) {
         body.replaceChildren(errorText(error));
       }
@@ -95,6 +107,8 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
 
   async function search(text: string) {
     const http = signal.aborted ? undefined : messenger.chat?.http;
+    if (http) await featured(http);
+    if (isEmpty) return;
     let notice = t("articles.none");
     const request = http && (text ? findArticles(http, text, text === field.value.trim()) : featured(http));
     const result = await request?.catch((error) => {
@@ -105,12 +119,13 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
     const articles = result?.articles ?? [];
     if (result && !articles.length && text.length > GREETING_LENGTH_MAX) unanswered.add(text);
     for (const article of articles) if (!rendered.has(article.name)) rendered.set(article.name, render(article));
-    const isEmpty = !articles.length && Boolean(http && field.value.trim());
+    const isUnmatched = !articles.length && Boolean(http && field.value.trim());
     setChildren(
       results,
       articles.length > 0 && (text ? heading : browse),
-      isEmpty && h("p", { className: "muted" }, notice),
+      isUnmatched && h("p", { className: "muted" }, notice),
       ...articles.map(({ name }) => rendered.get(name)),
+      all,
     );
     update();
   }
@@ -129,6 +144,7 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
   return {
     element,
     update,
+    isEmpty: () => isEmpty,
     /** Returns the attribute that reports a question that no article has answered. */
     attributes(): Attributes {
       const text = questions().find((one) => unanswered.has(one) && one.length <= QUESTION_LENGTH_MAX);

@@ -1,4 +1,14 @@
 // The forms and cards of a conversation, which are left out of the first download.
 
 export { awayView } from "./away";
-export { addressForm, callbackForm, downloadTranscript, emailTranscriptForm, endForm, ratingForm } from "./forms";
+export {
+  addressForm,
+  callbackForm,
+  downloadTranscript,
+  emailTranscriptForm,
+  endForm,
+  forgetForm,
+  nameForm,
+  ratingForm,
+} from "./forms";
+export { messageItems } from "./message-actions";

@@ -6,10 +6,12 @@ import {
   Clock,
   Download,
   type IconNode,
+  LogOut,
   Mail,
   MessageCircle,
   Phone,
   UserRound,
+  UserRoundPen,
   X,
 } from "lucide";
 import type { Chat } from "../chat/chat";
@@ -23,6 +25,7 @@ import css from "../styles/conversation.css?inline";
 import { availabilityView, describeAvailability } from "./availability";
 import { authorView } from "./avatar";
 import { composerView } from "./composer";
+import type { Actions } from "./entry";
 import { languageItem } from "./languages";
 import { menu } from "./menu";
 import { sizeItem } from "./size";
@@ -41,12 +44,17 @@ const chip = (id: string, shapes: IconNode, label: string, onclick: () => void) 
 
 const summaryOf = (chat: Chat, id: string) => chat.history.items.find(({ conversation }) => conversation === id);
 
-function subtitleOf(messenger: Messenger, state: Conversation | undefined): string {
-  if (!state) return t("status.connecting");
+function statusOf(state: Conversation): string {
   if (state.schedule) return t("status.scheduled", { time: formatMoment(state.schedule.at_ms) });
   if (state.phase === "closed") return t("chat.ended");
   if (state.phase === "waiting" || state.phase === "paused") return t(`status.${state.phase}`);
-  return state.agent && messenger.title !== t("home.title") ? messenger.title : "";
+  return t("status.open");
+}
+
+function subtitleOf({ title }: Messenger, state: Conversation | undefined): string {
+  if (!state) return t("status.connecting");
+  const brand = state.phase === "assigned" && state.agent && title !== t("home.title") && title;
+  return [state.number && `#${state.number}`, statusOf(state), brand].filter(Boolean).join(" · ");
 }
 
 /** What follows the last message: the place in the queue, the away card, or the rating and survey of an ended chat. */
@@ -59,10 +67,24 @@ function footerView(messenger: Messenger, chat: Chat, id: string) {
     const all = Object.entries(chat.conversations.get(id)?.attributes ?? {});
     return Object.fromEntries(all.filter(([name]) => !name.includes("."))) as Attributes;
   });
+  let isChangingRating = false;
+  function changeRating(isChanging: boolean) {
+    isChangingRating = isChanging;
+    messenger.update();
+  }
   const loaded = memo(
-    (from?: Cards) => from && { rating: from.ratingForm(chat, id), away: from.awayView(messenger, chat, id) },
+    (from?: Cards) =>
+      from && {
+        rating: from.ratingForm(chat, id, () => changeRating(false)),
+        away: from.awayView(messenger, chat, id),
+      },
   );
-  const thanks = h("p", { id: "thanks", className: "card" }, t("rating.thanks"));
+  const thanks = h(
+    "div",
+    { id: "thanks", className: "card stack" },
+    h("p", {}, t("rating.thanks")),
+    h("button", { className: "chip", onclick: () => changeRating(true) }, t("rating.change")),
+  );
   const surveyFor = memo((isDue: boolean) => {
     if (!isDue) return undefined;
     const slot = h("div", { className: "slot" });
@@ -96,7 +118,7 @@ function footerView(messenger: Messenger, chat: Chat, id: string) {
     setChildren(
       element,
       isAway ? away?.element : (place || (isUnserved && offline)) && queue,
-      isDue && (state?.rating ? thanks : rating),
+      isDue && (state?.rating && !isChangingRating ? thanks : rating),
       surveyFor(isDue),
     );
   }
@@ -122,7 +144,7 @@ export function conversationScreen(messenger: Messenger, chat: Chat, id: string,
       messenger.update();
     });
     update();
-    prompt.querySelector<HTMLElement>("input, button")?.focus();
+    prompt.querySelector<HTMLElement>("input, textarea, button")?.focus();
     prompt.querySelector("input")?.select();
   }
 
@@ -135,7 +157,8 @@ export function conversationScreen(messenger: Messenger, chat: Chat, id: string,
     iconButton(ChevronLeft, t("common.back"), { id: "back", className: "icon-button mirror", onclick: goHome }),
     author.avatar,
     h("div", { className: "heading" }, h("h2", { id: "title" }, author.byline), subtitle),
-    menu(() => [
+    menu(messenger.root, () => [
+      !isClosed() && { id: "new", icon: MessageCircle, label: t("chat.new"), run: startNew },
       {
         id: "save",
         icon: Download,
@@ -155,9 +178,22 @@ export function conversationScreen(messenger: Messenger, chat: Chat, id: string,
           label: t(attribute("email") ? "chat.changeEmail" : "chat.addEmail"),
           run: () => withCards(({ addressForm }) => ask((...context) => addressForm(messenger, ...context))),
         },
+      !isClosed() &&
+        !attribute("token.name") && {
+          id: "name",
+          icon: UserRoundPen,
+          label: t("chat.changeName"),
+          run: () => withCards(({ nameForm }) => ask(nameForm)),
+        },
       language,
       sizeItem(messenger),
       messenger.soundItem?.(),
+      options.isVisitor?.() && {
+        id: "forget",
+        icon: LogOut,
+        label: t("chat.forget"),
+        run: () => withCards(({ forgetForm }) => ask((_chat, _id, close) => forgetForm(messenger, close))),
+      },
       !isClosed() && {
         id: "end",
         icon: CircleX,
@@ -169,7 +205,8 @@ export function conversationScreen(messenger: Messenger, chat: Chat, id: string,
   );
 
   const footer = footerView(messenger, chat, id);
-  const transcript = transcriptView(messenger, chat, id, footer.element, signal);
+  const actions: Actions = (entry, shown) => cards?.messageItems(messenger, chat, entry, shown, ask) ?? [];
+  const transcript = transcriptView(messenger, chat, id, footer.element, actions, signal);
   const composer = composerView(messenger, chat, id, signal);
   const human = chip("person", UserRound, t("chat.human"), () => chat.act("request_human"));
   const rejoin = chip("rejoin", Clock, t("chat.rejoin"), () => chat.act("unsnooze"));
@@ -206,7 +243,7 @@ export function conversationScreen(messenger: Messenger, chat: Chat, id: string,
   function update() {
     const state = chat.conversations.get(id);
     const canCallBack = messenger.features?.callbacks && state?.phase === "waiting" && !state.callback;
-    const needsOpenChat = prompt?.id === "end-form" || prompt?.id === "address-form";
+    const needsOpenChat = ["end-form", "address-form", "name-form"].includes(prompt?.id ?? "");
     if ((prompt?.id === "callback" && !canCallBack) || (needsOpenChat && isClosed())) prompt = undefined;
     wasOpen ||= Boolean(state) && !isClosed();
     checkMerge(isClosed(), wasOpen);

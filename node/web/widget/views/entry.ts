@@ -1,5 +1,5 @@
 import type { EntryContent, Schemas, TranscriptEntry } from "@kaiwa/sdk";
-import { FileText } from "lucide";
+import { Ellipsis, FileText } from "lucide";
 import { parseRich } from "../../sdk/rich";
 import type { Player } from "../audio/player";
 import type { Chat } from "../chat/chat";
@@ -11,7 +11,12 @@ import { linkify } from "../links";
 import type { Messenger } from "../messenger";
 import { parts, report } from "../parts";
 import { authorView } from "./avatar";
+import { type Items, menu } from "./menu";
 import type { View } from "./view";
+import { showImage } from "./viewer";
+
+/** Returns the menu items of an entry that reads as `shown`. */
+export type Actions = (entry: TranscriptEntry, shown: string) => ReturnType<Items>;
 
 /** How long before its expiry a download link is replaced. */
 const LINK_MARGIN_MS = 300_000;
@@ -46,7 +51,13 @@ export function eventText(chat: Chat, content: EntryContent): string | undefined
 export function bubble(body: Schemas["Text"]): HTMLElement {
   const rich = parseRich(body);
   const text = rich ? [rich.text, rich.place].filter(Boolean).join("\n") : messageText(body.text);
-  const element = h("div", { className: "bubble", dir: "auto" }, ...linkify(text));
+  const [quoted = "", quote] = /^> (.+)\n+(?=[^>\n])/.exec(text) ?? [];
+  const element = h(
+    "div",
+    { className: "bubble", dir: "auto" },
+    quote && h("blockquote", {}, quote),
+    ...linkify(text.slice(quoted.length)),
+  );
   if (body.media_type === "text/markdown") {
     parts
       .markdown()
@@ -71,6 +82,11 @@ function fileView(
     image.onload = () => {
       link.className = "picture";
       link.replaceChildren(image);
+      link.onclick = (event) => {
+        if (event.ctrlKey || event.metaKey || event.shiftKey) return;
+        event.preventDefault();
+        showImage(messenger.panel, link.href, name);
+      };
     };
   }
   if (media_type.startsWith("audio/")) {
@@ -100,8 +116,27 @@ function fileView(
   return { element, update };
 }
 
+function actionsMenu({ root }: Messenger, items: Items): HTMLElement {
+  const element = menu(root, items, { icon: Ellipsis, label: t("message.actions") });
+  // It is not a part of the message that a screen reader announces.
+  element.setAttribute("aria-live", "off");
+  // The transcript would clip a menu that opens toward its nearer end.
+  const turn = () => {
+    const { top = 0, height = 0 } = element.closest(".scroller")?.getBoundingClientRect() ?? {};
+    element.classList.toggle("upward", element.getBoundingClientRect().top > top + height / 2);
+  };
+  element.addEventListener("click", turn, { capture: true });
+  return element;
+}
+
 /** One row of the transcript: a message, a file or an event. */
-export function entryView(messenger: Messenger, chat: Chat, entry: TranscriptEntry, signal: AbortSignal): View {
+export function entryView(
+  messenger: Messenger,
+  chat: Chat,
+  entry: TranscriptEntry,
+  actions: Actions,
+  signal: AbortSignal,
+): View {
   const { content, conversation, seq, at_ms } = entry;
   const element = h("li", { className: "entry" });
   if (content.kind !== "message" && content.kind !== "file") {
@@ -111,10 +146,15 @@ export function entryView(messenger: Messenger, chat: Chat, entry: TranscriptEnt
   }
 
   const time = formatTime(at_ms);
-  const deleted = isDeleted(content) && h("div", { className: "bubble deleted" }, t("event.deleted"));
+  // A revision replaces the entry, and so this view. Only its record tells a deletion from what a customer has typed.
+  const revisions = chat
+    .entries(conversation)
+    .flatMap(({ content }) => (content.kind === "entry_revised" && content.of === seq ? [content.deleted] : []));
+  const deleted =
+    (isDeleted(content) || revisions.includes(true)) && h("div", { className: "bubble deleted" }, t("event.deleted"));
   const body: View =
     content.kind === "file" ? fileView(messenger, chat, content) : { element: deleted || bubble(content.body) };
-  const meta = h("small", { className: "meta", "aria-live": "off" }, time);
+  const meta = h("small", { className: "meta", "aria-live": "off" });
   const author = content.author.role === "customer" ? undefined : authorView(messenger);
   element.classList.add(author ? "theirs" : "mine");
   element.append(
@@ -124,14 +164,16 @@ export function entryView(messenger: Messenger, chat: Chat, entry: TranscriptEnt
     meta,
   );
 
-  // An edit replaces the entry, and so this view.
-  const isRevision = ({ content }: TranscriptEntry) => content.kind === "entry_revised" && content.of === seq;
-  if (author && !deleted && chat.entries(conversation).some(isRevision)) {
-    meta.append(` · ${t("message.edited")}`);
-    meta.classList.add("edited");
-  }
+  const isEdited = !deleted && revisions.length > 0;
+  const stamp = isEdited ? `${time} · ${t("message.edited")}` : time;
+  meta.classList.toggle("edited", isEdited);
+  setText(meta, stamp);
 
-  if (content.kind === "message" && !deleted && parseRich(content.body)) {
+  const isRich = content.kind === "message" && Boolean(parseRich(content.body));
+  // biome-ignore lint/performance/useDomNodeTextContent: a copy needs the line breaks between paragraphs
+  const items = () => actions(entry, body.element.innerText);
+  if (!deleted && !isRich) element.append(actionsMenu(messenger, items));
+  if (!deleted && isRich) {
     parts
       .interactive()
       .then(
@@ -147,7 +189,7 @@ export function entryView(messenger: Messenger, chat: Chat, entry: TranscriptEnt
     update() {
       body.update?.();
       if (author) author.show(chat.authors.of(content.author));
-      else setText(meta, `${time} · ${t(`message.${chat.progressOf(conversation, seq)}`)}`);
+      else setText(meta, `${stamp} · ${t(`message.${chat.progressOf(conversation, seq)}`)}`);
     },
   };
 }

@@ -40,7 +40,7 @@ export function knownAddress(chat: Chat, conversation: string): string {
 }
 
 /** Adds a form's buttons. Cancel and Escape call `close`. */
-function dismissible(element: HTMLElement, action: string, close: () => void): HTMLElement {
+export function dismissible(element: HTMLElement, action: string, close: () => void): HTMLElement {
   const cancel = h("button", { type: "button", className: "button", onclick: close }, t("common.cancel"));
   element.append(h("div", { className: "actions" }, cancel, h("button", { className: "button primary" }, action)));
   element.onkeydown = (event) => {
@@ -65,9 +65,31 @@ export function endForm(chat: Chat, _conversation: string, close: () => void) {
   return dismissible(element, t("chat.end"), close);
 }
 
+/** Asks before it runs `submit`. Calls `close` when that has succeeded or the customer cancels. */
+export function confirmForm(
+  id: string,
+  question: string,
+  action: string,
+  submit: () => Promise<unknown>,
+  close: () => void,
+) {
+  const text = h("p", { tabIndex: -1 }, question);
+  return dismissible(
+    requestForm(id, text, () => submit().then(close), text),
+    action,
+    close,
+  );
+}
+
+export function forgetForm({ options }: Messenger, close: () => void) {
+  const forget = async () => options.forgetVisitor?.();
+  return confirmForm("forget-form", t("chat.forgetQuestion"), t("chat.forget"), forget, close);
+}
+
 interface Prompt {
   id: string;
-  type: "tel" | "email";
+  /** What is asked for, as a value of `autocomplete`. */
+  type: "tel" | "email" | "name";
   label: string;
   action: string;
   value?: string;
@@ -76,7 +98,8 @@ interface Prompt {
 
 /** Asks for one value. Calls `close` when it was accepted or the customer cancels. */
 function promptForm({ id, type, label, action, value = "", submit }: Prompt, close: () => void) {
-  const input = h("input", { type, value, autocomplete: type, required: true, maxLength: 200, dir: "ltr" });
+  const input = h("input", { value, autocomplete: type, required: true, maxLength: 200, dir: "auto" });
+  if (type !== "name") Object.assign(input, { type, dir: "ltr" });
   const element = requestForm(
     id,
     input,
@@ -117,6 +140,20 @@ export function addressForm(messenger: Messenger, chat: Chat, conversation: stri
       action: t("interactive.submit"),
       submit,
     },
+    close,
+  );
+}
+
+export function nameForm(chat: Chat, conversation: string, close: () => void) {
+  async function submit(name: string) {
+    await chat.http.json("PATCH", `/v1/conversations/${conversation}/attributes`, {
+      attributes: { name: name || null },
+    });
+    chat.notify(t("common.saved"));
+  }
+  const value = String(chat.conversations.get(conversation)?.attributes?.name ?? "");
+  return promptForm(
+    { id: "name-form", type: "name", value, label: t("chat.name"), action: t("common.save"), submit },
     close,
   );
 }
@@ -167,7 +204,7 @@ function limitBytes(input: HTMLTextAreaElement, maxBytes: number) {
 }
 
 /** Five stars. Choosing one reveals the comment and the button that submits both. */
-export function ratingForm(chat: Chat, conversation: string) {
+export function ratingForm(chat: Chat, conversation: string, onRated: () => void) {
   let rating = 0;
   const comment = h("textarea", {
     id: "comment",
@@ -198,10 +235,16 @@ export function ratingForm(chat: Chat, conversation: string) {
     });
     return h("label", {}, radio, icon(Star));
   });
+  async function submit() {
+    await chat.connection.command({ type: "rate", conversation, rating, comment: comment.value.trim() || undefined });
+    // The comment of a changed rating is added to the earlier one.
+    comment.value = "";
+    onRated();
+  }
   return requestForm(
     "rating",
     comment,
-    () => chat.connection.command({ type: "rate", conversation, rating, comment: comment.value.trim() || undefined }),
+    submit,
     h("fieldset", { className: "stars" }, h("legend", {}, t("rating.heading")), ...stars),
     details,
   );

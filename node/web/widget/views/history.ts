@@ -1,11 +1,19 @@
 import type { Chat } from "../chat/chat";
 import type { Summary } from "../chat/history";
-import { h, memo, setChildren, setText } from "../dom";
+import { addStyles, h, memo, setChildren, setText } from "../dom";
 import { formatDay, formatTime, isSameDay, messageText } from "../format";
 import { t } from "../i18n";
 import type { Messenger } from "../messenger";
+import css from "../styles/history.css?inline";
 import { authorView } from "./avatar";
+import { forgetForm } from "./forms";
 import { keyedViews, type View } from "./view";
+
+function statusOf({ closed, paused, merged_into, agent }: Summary): string {
+  if (!closed) return t(paused ? "status.paused" : "status.open");
+  if (merged_into) return t("status.merged");
+  return t(agent ? "status.resolved" : "status.ended");
+}
 
 function rowView(messenger: Messenger, chat: Chat, summary: Summary): View {
   const { conversation, preview, agent } = summary;
@@ -20,18 +28,13 @@ function rowView(messenger: Messenger, chat: Chat, summary: Summary): View {
       "button",
       { className: "summary", onclick: () => chat.select(conversation) },
       author.avatar,
-      h(
-        "span",
-        {},
-        author.byline,
-        h(
-          "small",
-          { className: "muted" },
-          summary.closed && `${t(summary.merged_into ? "status.merged" : "status.ended")} · `,
-          when,
-        ),
-      ),
+      h("span", {}, author.byline, h("small", { className: "muted" }, when)),
       h("span", {}, h("bdi", { className: "muted truncate" }, text), dot),
+      h(
+        "small",
+        { className: "muted" },
+        [summary.number && `#${summary.number}`, statusOf(summary)].filter(Boolean).join(" · "),
+      ),
     ),
     update() {
       author.show(chat.authors.agent(agent));
@@ -40,8 +43,20 @@ function rowView(messenger: Messenger, chat: Chat, summary: Summary): View {
   };
 }
 
-/** The list of the customer's conversations. It is hidden while there are none. */
-export function historyView(messenger: Messenger, chat: Chat, signal: AbortSignal): View {
+/** Returns the chat that the server would continue instead of starting another, because the customer is at the limit. */
+function continuedChat({ features }: Messenger, chat: Chat) {
+  const open = [...chat.conversations.values()]
+    .filter(({ channel, phase }) => channel === "web_chat" && phase !== "closed" && phase !== "scheduled")
+    .sort((a, b) => b.started_at_ms - a.started_at_ms);
+  return open.length >= (features?.open_chats_max ?? Number.POSITIVE_INFINITY) ? open[0] : undefined;
+}
+
+/**
+ * The list of the customer's conversations, and the note for the form that starts a chat if that would continue one of
+ * them. Each is hidden while it has nothing to say.
+ */
+export function historyView(messenger: Messenger, chat: Chat, signal: AbortSignal) {
+  addStyles(messenger.root, css);
   const { history } = chat;
   const element = h("section", { id: "history", className: "card" });
   const heading = h("h3", {}, t("home.conversations"));
@@ -52,15 +67,46 @@ export function historyView(messenger: Messenger, chat: Chat, signal: AbortSigna
     (item) => rowView(messenger, chat, item),
   );
   const reload = memo((_cursors: string) => void history.load());
+  let question: HTMLElement | undefined;
+  function ask() {
+    question = forgetForm(messenger, () => {
+      question = undefined;
+      messenger.update();
+    });
+    forget.replaceWith(question);
+    question.querySelector("button")?.focus();
+  }
+  const forget: HTMLElement = h("button", { className: "chip", onclick: ask }, t("chat.forget"));
+  const explanation = h("p");
+  const toOpenChat = () => chat.select(continuedChat(messenger, chat)?.conversation);
+  const note = h(
+    "div",
+    { id: "continues", className: "card stack", role: "note", hidden: true },
+    explanation,
+    h("button", { type: "button", className: "chip", onclick: toOpenChat }, t("start.toOpenChat")),
+  );
   return {
     element,
+    note,
     update() {
+      // The chat that is being started is not an earlier one.
+      if (!chat.isStarting) {
+        const continued = continuedChat(messenger, chat);
+        note.hidden = !continued;
+        setText(explanation, continued && t("start.continues", { number: `#${continued.number}` }));
+      }
       if (messenger.isOpen && chat.connection.status === "connected")
         reload(JSON.stringify(chat.connection.transcripts.cursors()));
       const hasMore = Boolean(history.nextCursor || history.error);
       element.hidden = !history.items.length && !hasMore;
       setText(more, t(history.error ? "common.retry" : "home.more"));
-      setChildren(element, heading, ...rows(history.items), hasMore && more);
+      setChildren(
+        element,
+        heading,
+        ...rows(history.items),
+        hasMore && more,
+        messenger.options.isVisitor?.() && (question ?? forget),
+      );
     },
   };
 }

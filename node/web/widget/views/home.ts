@@ -7,10 +7,12 @@ import type { Messenger } from "../messenger";
 import { report } from "../parts";
 import { attachmentsView } from "./attachments";
 import { availabilityView } from "./availability";
-import { historyView } from "./history";
 import { draftInput, emojiButton } from "./input";
 import { teamView } from "./team";
 import type { Screen } from "./view";
+
+/** The list of conversations needs a connection, so it is left out of the first download. */
+let historyPart: typeof import("./history") | undefined;
 
 /** Returns what the customer has entered in a field, or else gave in an earlier chat. The site's own value wins over that. */
 function answerOf({ draft, chat, options }: Messenger, name: string): string {
@@ -148,11 +150,21 @@ export function homeScreen(messenger: Messenger, signal: AbortSignal): Screen {
   const contact = h("div", { id: "contact", className: "card stack" });
   const content = h("div", { className: "home-content" });
   const element = h("div", { id: "home" });
-  const historyOf = memo((chat: Messenger["chat"]) => chat && historyView(messenger, chat, signal));
+  const historyOf = memo(
+    (chat: Messenger["chat"], from: typeof historyPart) => chat && from?.historyView(messenger, chat, signal),
+  );
+  if (!historyPart) {
+    import("./history").then((loaded) => {
+      historyPart = loaded;
+      messenger.update();
+    }, report);
+  }
 
   function update() {
     const { chat } = messenger;
-    const history = historyOf(chat);
+    const history = historyOf(chat, historyPart);
+    history?.update();
+    const note = !history?.note.hidden && history?.note;
     if (draft.text || Object.values(draft.answers).some(Boolean)) messenger.isWriting ??= true;
     const isWriting = Boolean(messenger.isWriting);
     const isStarting = isConnecting || Boolean(chat?.isStarting);
@@ -163,16 +175,15 @@ export function homeScreen(messenger: Messenger, signal: AbortSignal): Screen {
     else if (!email.element.parentNode) files.element.before(email.element);
     // Disabling the button would drop the focus.
     submit.setAttribute("aria-disabled", String(isStarting));
-    setText(label, t(isStarting ? "start.pending" : "start.submit"));
+    setText(label, t(isStarting ? "start.pending" : note ? "common.send" : "start.submit"));
     for (const part of [header, element]) part.classList.toggle("writing", isWriting);
     back.hidden = !isWriting;
-    history?.update?.();
     const past = !history?.element.hidden && history?.element;
-    const search = articles?.element ?? placeholder;
+    const search = !articles?.isEmpty() && (articles?.element ?? placeholder);
     if (isWriting) {
       setChildren(intro, team, availability.element);
       // Articles go below the button, which must not move away under a finger.
-      setChildren(cards, startForm, articles?.element);
+      setChildren(cards, note, startForm, articles?.element);
     } else {
       setChildren(contact, availability.element, newChat);
       if (chat?.hasOpenConversation || chat?.unread) setChildren(cards, past, search);

@@ -56,5 +56,5 @@ export function languageItem(messenger: Messenger, signal: AbortSignal): MenuIte
 /** Returns the language menu as a button of its own, for a header. */
 export function languageMenu(messenger: Messenger, signal: AbortSignal): HTMLElement | undefined {
   const item = languageItem(messenger, signal);
-  return item?.items && menu(item.items, { ...item, icon: Languages });
+  return item?.items && menu(messenger.root, item.items, { ...item, icon: Languages });
 }

@@ -1,6 +1,7 @@
 import { Check, Ellipsis, type IconNode } from "lucide";
-import { h, icon, iconButton } from "../dom";
+import { addStyles, h, icon, iconButton } from "../dom";
 import { t } from "../i18n";
+import css from "../styles/menu.css?inline";
 
 export interface MenuItem {
   id: string;
@@ -15,13 +16,19 @@ export interface MenuItem {
   items?(): MenuItem[];
 }
 
-type Items = () => (MenuItem | false | undefined)[];
+export type Items = () => (MenuItem | false | undefined)[];
 
 /** A menu button, with the keys of the WAI-ARIA pattern. `items` is called each time that it opens. */
 export function menu(
+  root: ShadowRoot,
   items: Items,
-  { id, icon: shapes, label } = { id: "menu", icon: Ellipsis, label: t("chat.menu") },
+  { id, icon: shapes, label }: { id?: string; icon: IconNode; label: string } = {
+    id: "menu",
+    icon: Ellipsis,
+    label: t("chat.menu"),
+  },
 ): HTMLElement {
+  addStyles(root, css);
   const button = iconButton(shapes, label, { id, "aria-haspopup": "menu", "aria-expanded": false });
   const list = h("div", { role: "menu", hidden: true, tabIndex: -1 });
   const element = h("div", { className: "menu" }, button, list);

@@ -6,7 +6,7 @@ import { formatDay, isSameDay } from "../format";
 import { errorText, t } from "../i18n";
 import type { Messenger } from "../messenger";
 import { authorView } from "./avatar";
-import { bubble, entryView, eventText } from "./entry";
+import { type Actions, bubble, entryView, eventText } from "./entry";
 import { keyedViews, type View } from "./view";
 
 /** How many entries are rendered at first, and added when the reader reaches the top. */
@@ -47,7 +47,14 @@ function typingView(messenger: Messenger, chat: Chat) {
 }
 
 /** The scrolling list of a conversation's entries, followed by `footer`. */
-export function transcriptView(messenger: Messenger, chat: Chat, id: string, footer: HTMLElement, signal: AbortSignal) {
+export function transcriptView(
+  messenger: Messenger,
+  chat: Chat,
+  id: string,
+  footer: HTMLElement,
+  actions: Actions,
+  signal: AbortSignal,
+) {
   const list = h("ol", { id: "entries" });
   const typing = typingView(messenger, chat);
   // The column is reversed, so `scrollTop` is 0 at the end, and the browser keeps the end in view on any resize.
@@ -67,7 +74,7 @@ export function transcriptView(messenger: Messenger, chat: Chat, id: string, foo
   const rows = keyedViews<TranscriptEntry>(
     signal,
     (entry) => entry,
-    (entry, scope) => entryView(messenger, chat, entry, scope),
+    (entry, scope) => entryView(messenger, chat, entry, actions, scope),
   );
   const days = keyedViews<TranscriptEntry>(
     signal,

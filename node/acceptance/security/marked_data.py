@@ -239,6 +239,10 @@ class Workspace(Writer):
                     self.attempt(name, token, only=field)
         self.write_saml()
         self.write_trunk()
+        notice = {"origins": ["https://example.org"], "notice.{key}": "en"}
+        self.write("PUT @/resources/widget/{name}", None, notice, only="notice.*")
+        report = "PATCH /v1/me/saved-reports"
+        self.write(report, session.renew()["token"], {"path": f"/reports/agents?tag={self.new(f'{report} path')}"})
 
     def write_saml(self):
         """The metadata must be valid, so its markers are the provider's entity ID and sign-in URL."""
@@ -336,6 +340,25 @@ class Person(Writer):
         """Adds a closed conversation that stays in memory, because it has an external participant."""
         self.chat_by_requests(ends_grants=False)
 
+    def read_the_help_center(self):
+        """Searches in vain, and says why an article did not help. Call it last, because it needs the final name.
+
+        kaiwa does not record who wrote these texts, so an erasure finds them only by the name in them.
+        """
+        tenant, call = self.tenant, self.server.call
+        name = call("GET", f"/v1/contacts/{self.id}", self.staff).require()["name"].split()[0]
+        missed = self.text("failed search")
+        call("POST", "/v1/articles/search", self.token, {"text": f"{name} {missed}", "report_failure": True}).require()
+        until("the search is counted", lambda: missed in tenant.admin("GET", "/knowledge/failed-searches").text, 60)
+        title = {"title": {"en": "Returns"}}
+        tenant.admin("PUT", "/resources/article/returns", title | {"text": {"en": "Within a week."}}).require()
+        tenant.admin("PUT", "/resources/help_center/default", title | {"published": True}).require()
+        page = f"/help/{tenant.id}/en/articles/returns"
+        until("the article is published", lambda: call("GET", page).ok, 60)
+        form = urlencode({"reason": f"{name} {self.text('reason why an article did not help')}"}).encode()
+        sent = call("POST", page, None, form, {"Content-Type": "application/x-www-form-urlencoded"})
+        require(sent.status < 400, sent)
+
     def enter(self, conversation):
         """Makes later requests refer to this conversation."""
         self.path["conversation"] = self.ids["ConversationId"] = conversation
@@ -387,7 +410,9 @@ class Person(Writer):
         self.on("PATCH /entries/{seq}", self.ann, {"body.media_type": "text/plain", "mentions": []}, seq=draft)
         unsent = tenant.say(chat, self.ann, self.text("unsent message")).require()["seq"]
         self.on("DELETE /entries/{seq}", self.ann, seq=unsent)
-        self.revised |= {draft, unsent}
+        typo = tenant.say(chat, self.token, self.text("customer's edited message")).require()["seq"]
+        self.on("PATCH /entries/{seq}", self.token, {"body.media_type": "text/plain", "mentions": []}, seq=typo)
+        self.revised |= {draft, unsent, typo}
         self.on("PATCH", self.sue, {"fields.{key}": "order"})
         self.on("POST /integration/notes", self.ann, {"integration": "shop"})
         self.on("POST /external-participants", self.ann, {"at.account": "mail"})

@@ -64,6 +64,8 @@ WRITE_ONLY = {
 SHOW_THE_PERSON = (
     "GET @/export",
     "GET @/feed",
+    "GET @/knowledge/articles/{name}/reasons",
+    "GET @/knowledge/failed-searches",
     "GET /v1/contacts/{customer}/export",
     "GET /v1/conversations/{conversation}/ai-trace",
     "GET /v1/conversations/{conversation}/entries/{seq}/versions",
@@ -126,6 +128,7 @@ class MarkedNode:
         self.scan(self.copies())
         until("the closed conversations are sealed", self.seal, 180, 5)
         self.person.chat_again()
+        self.person.read_the_help_center()
         self.scan(self.copies())
 
     def seal(self):
@@ -172,6 +175,8 @@ def test_every_text_field_is_covered(marked):
     assert not missing, "\n".join(missing)
     staff = {("POST @/invitations", "name"), ("POST @/invitations", "email"), ("PUT @/agents/{agent}", "name")}
     settings = {("PUT @/login", "issuer"), ("PUT @/login", "saml.metadata_xml")}
+    staff |= {("PUT /v1/me/signature", "text")}
+    settings |= {("POST /v1/tags", "name"), ("PUT @/resources/widget/{name}", "notice.*")}
     assert staff | settings <= marked.workspace.written
 
 

@@ -17,7 +17,8 @@ export function Identifier({ children: text, wraps }: IdentifierProps) {
   if (wraps && /^\S+@\S+$/.test(text)) {
     const opportunity = <wbr />;
     const parts = text.split(/(?=[@.])/).flatMap((part) => [opportunity, part]);
-    return createElement("span", null, ...parts.slice(1));
+    // A browser's translator would take the parts for words.
+    return createElement("span", { translate: "no" }, ...parts.slice(1));
   }
   if (!/^\+\d{7,15}$/.test(text)) return text;
   return (

@@ -113,6 +113,7 @@ const ADDED: &[(&str, &str)] = &[
     ("routing::UnassignReason.deactivated", "`ABSENCES_SINCE`"),
     ("routing::UnassignReason.out_of_office", "`out_of_office::SINCE`"),
     ("search::SortKey.Activity", "`AnyQuery::since`"),
+    ("search::SortKey.Waiting", "`AnyQuery::since`"),
 ];
 
 const _: () = assert!(FORMAT == 15, "all 1.x releases have the same data format");

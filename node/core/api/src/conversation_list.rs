@@ -1,5 +1,6 @@
 //! The filters of conversation lists and searches, and the lists for staff.
 
+mod ages;
 mod topic;
 
 use std::collections::BTreeMap;
@@ -28,6 +29,7 @@ use serde::de::DeserializeOwned;
 use serde::de::value::{Error as ValueError, StrDeserializer};
 use utoipa::{IntoParams, ToSchema};
 
+pub(crate) use self::ages::{present_ms, until_next_step};
 pub(crate) use self::topic::TOPIC;
 
 /// The maximum number of tags in a filter.
@@ -52,8 +54,13 @@ pub enum ConversationSort {
     /// How well the conversation matches `text`.
     Relevance,
     /// When the latest message or note was written, or when the conversation was resolved. Other changes, such as tags,
-    /// do not count. With `text`, and until an upgrade from 1.0 is finalized, it is the same as `updated`.
+    /// do not count. With `text`, `replied` or `attachment`, and until an upgrade from 1.0 is finalized, it is the
+    /// same as `updated`.
     Activity,
+    /// How long the customer has waited for a reply, from their first unanswered message. In descending order, the
+    /// longest wait comes first, and conversations without one come last. Where `activity` is not available, it is the
+    /// conversation's age.
+    Waiting,
 }
 
 /// The direction of a sort.
@@ -108,6 +115,15 @@ pub struct ConversationListParams {
     /// Set to `true` for the conversations that are unread for you. Resolved conversations are never unread.
     #[param(pattern = "^true$")]
     pub unread: Option<String>,
+    /// Set to `true` for the unresolved conversations in which the customer's latest message is unanswered.
+    #[param(pattern = "^true$")]
+    pub needs_reply: Option<String>,
+    /// Set to `me` for the conversations in which you have sent a message or a file. Notes do not count.
+    #[param(pattern = "^me$")]
+    pub replied: Option<String>,
+    /// Set to `true` for the conversations whose transcript has a file, including an internal one.
+    #[param(pattern = "^true$")]
+    pub attachment: Option<String>,
     /// The lowest priority to include, from 0 to 9.
     #[param(maximum = 9)]
     pub priority_min: Option<u8>,
@@ -116,7 +132,8 @@ pub struct ConversationListParams {
     /// An agent ID, `me` or `none`. An offer does not count, and a resolved conversation keeps its assignee.
     #[param(pattern = "^(me|none|agt_[0-9a-zA-Z]+)$")]
     pub assignee: Option<String>,
-    /// Returns the open conversations in which this agent is involved in any role. It excludes `text` and `company`.
+    /// Returns the open conversations in which this agent is involved in any role. It excludes `text`, `company`,
+    /// `replied` and `attachment`.
     pub agent: Option<AgentId>,
     /// The name of a team. A conversation without a team belongs to the teams of its queue and its assignee.
     pub team: Option<String>,
@@ -154,6 +171,15 @@ pub struct ConversationListParams {
     /// The exclusive upper bound of the time of closing, in Unix milliseconds.
     #[serde(deserialize_with = "optional_integer")]
     pub closed_until_ms: Option<Millis>,
+    /// The most hours since the start. Like the other ages, it is measured from a time that advances every 10 minutes.
+    #[param(maximum = 65535)]
+    pub started_within_hours: Option<u16>,
+    /// The most hours since the conversation was closed.
+    #[param(maximum = 65535)]
+    pub closed_within_hours: Option<u16>,
+    /// The fewest hours since the last change, such as a message, a note or a tag.
+    #[param(maximum = 65535)]
+    pub idle_hours: Option<u16>,
     /// The value to sort by. Defaults to `started`.
     #[param(inline)]
     pub sort: Option<ConversationSort>,
@@ -222,6 +248,14 @@ fn own_agent(parameter: &str, value: Option<&str>, identity: &Identity) -> Resul
         _ => Err(bad_parameter(format!(
             "`{parameter}` must be `me`, and needs a person's credential"
         ))),
+    }
+}
+
+/// Parses a parameter whose only value is `true`.
+fn is_set(parameter: &str, value: Option<&str>) -> Result<bool, Problem> {
+    match value {
+        None | Some("true") => Ok(value.is_some()),
+        Some(_) => Err(bad_parameter(format!("`{parameter}` must be `true`"))),
     }
 }
 
@@ -297,12 +331,21 @@ impl ConversationListParams {
         Ok(Some(conditions))
     }
 
-    /// Validates the filters other than `text`, and resolves `me`, `following` and `company`.
+    /// Validates the filters other than `text`, and resolves `me`, `following`, `company` and ages.
     pub(crate) async fn criteria(&self, state: &AppState, identity: &Identity) -> Result<SearchCriteria, Problem> {
         if self.agent.is_some() && (self.text.is_some() || self.company.is_some()) {
             return Err(bad_parameter(
                 "`agent` cannot be combined with `text` or `company`; use `assignee` instead",
             ));
+        }
+        if self.agent.is_some() && (self.replied.is_some() || self.attachment.is_some()) {
+            return Err(bad_parameter(
+                "`agent` cannot be combined with `replied` or `attachment`; use `assignee` instead",
+            ));
+        }
+        if self.needs_reply.is_some() || self.replied.is_some() || self.attachment.is_some() {
+            // A node of release 1.0 would take these for custom fields, and find nothing.
+            state.backend.require_version(identity.tenant, ACTIVITY_SINCE).await?;
         }
         if self.priority_min > Some(PRIORITY_MAX) {
             return Err(bad_parameter(format!(
@@ -346,6 +389,16 @@ impl ConversationListParams {
             updated: bounds(self.updated_from_ms, self.updated_until_ms),
             closed: bounds(self.closed_from_ms, self.closed_until_ms),
         };
+        self.apply_ages(&mut criteria, present_ms());
+        if is_set("needs_reply", self.needs_reply.as_deref())? {
+            criteria.require_needs_reply();
+        }
+        if is_set("attachment", self.attachment.as_deref())? {
+            criteria.require_attachment();
+        }
+        if let Some(agent) = own_agent("replied", self.replied.as_deref(), identity)? {
+            criteria.require_reply_by(agent);
+        }
         match (self.unread.as_deref(), identity.agent()) {
             (None, _) => {}
             (Some("true"), Some(agent)) => criteria.require_unread(agent),
@@ -377,6 +430,7 @@ impl ConversationListParams {
                 Some(ConversationSort::SlaDue) => SortKey::SlaDue,
                 Some(ConversationSort::Relevance) => SortKey::Relevance,
                 Some(ConversationSort::Activity) => SortKey::Activity,
+                Some(ConversationSort::Waiting) => SortKey::Waiting,
             },
             direction: match self.order {
                 Some(SortOrder::Asc) => Direction::Ascending,
@@ -384,6 +438,16 @@ impl ConversationListParams {
             },
         }
     }
+}
+
+/// Returns the closest order to `activity` or `waiting` that does not depend on the lists in memory.
+fn approximate(Sort { key, direction }: Sort) -> Sort {
+    let (key, direction) = match (key, direction) {
+        (SortKey::Waiting, Direction::Ascending) => (SortKey::Started, Direction::Descending),
+        (SortKey::Waiting, Direction::Descending) => (SortKey::Started, Direction::Ascending),
+        _ => (SortKey::Updated, direction),
+    };
+    Sort { key, direction }
 }
 
 /// Returns whether `sort=activity` is available. A node of release 1.0 does not know it.
@@ -426,8 +490,10 @@ pub(crate) async fn find(
         false => search_scope(&*state.backend, identity).await?,
     };
     let mut sort = params.sort();
-    if sort.key == SortKey::Activity && !sorts_by_activity(state, identity.tenant).await? {
-        sort.key = SortKey::Updated;
+    if matches!(sort.key, SortKey::Activity | SortKey::Waiting)
+        && (criteria.searches_entries(&text) || !sorts_by_activity(state, identity.tenant).await?)
+    {
+        sort = approximate(sort);
     }
     let search = query::Search {
         text,

@@ -40,8 +40,11 @@ type Parameter = (&'static str, &'static str);
 
 const ACTIVE: Parameter = ("status", "open,pending");
 
+/// The ID of the view of the caller's replies. It has no count, which would cost every agent a search.
+const SENT: &str = "sent";
+
 /// The ID, name and filter of each built-in view.
-const BUILT_IN: [(&str, &str, &[Parameter]); 9] = [
+const BUILT_IN: [(&str, &str, &[Parameter]); 11] = [
     ("mine", "Mine", &[ACTIVE, ("assignee", "me")]),
     ("unassigned", "Unassigned", &[ACTIVE, ("assignee", "none")]),
     ("mentions", "Mentions", &[("mentioned", "me")]),
@@ -51,6 +54,8 @@ const BUILT_IN: [(&str, &str, &[Parameter]); 9] = [
         &[("status", "open,pending,snoozed"), ("following", "me")],
     ),
     ("starred", "Starred", &[("starred", "me")]),
+    (SENT, "Sent", &[("replied", "me"), ("sort", "updated")]),
+    ("pending", "Pending", &[("status", "pending")]),
     ("snoozed", "Snoozed", &[("status", "snoozed")]),
     ("all", "All", &[ACTIVE]),
     ("resolved", "Resolved", &[("status", "resolved")]),
@@ -134,7 +139,7 @@ async fn views_of(state: &AppState, identity: &Identity) -> Result<Vec<View>, Pr
             ("order", "asc"),
         ];
         let view = View::fixed(ViewKind::BuiltIn, "sla-at-risk".to_owned(), "SLA at risk", &filter);
-        let position = views.iter().position(|view| view.id == "snoozed");
+        let position = views.iter().position(|view| view.id == "pending");
         views.insert(position.unwrap_or_default(), view);
     }
     if has_mailbox {
@@ -168,7 +173,11 @@ async fn views_of(state: &AppState, identity: &Identity) -> Result<Vec<View>, Pr
     );
     let order = match sorts_by_activity(state, tenant).await? {
         true => "activity",
-        false => "updated",
+        false => {
+            // Its filter needs the same log version.
+            views.retain(|view| view.id != SENT);
+            "updated"
+        }
     };
     for view in views.iter_mut().filter(|view| !matches!(view.kind, ViewKind::Saved)) {
         view.filter.entry("sort".to_owned()).or_insert_with(|| order.to_owned());
@@ -208,6 +217,7 @@ async fn searches_of(state: &AppState, identity: &Identity, views: &[View]) -> R
     let mut searches = Vec::new();
     for (position, search) in join_all(parsed).await.into_iter().enumerate() {
         match search {
+            Ok(_) if views[position].id == SENT => {}
             Ok(search) => searches.push((position, search)),
             Err(problem) if problem.retry_after_ms.is_some() => return Err(problem),
             // A filter can become invalid, for example when its company is deleted. Opening the view reports the error.

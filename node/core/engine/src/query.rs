@@ -152,7 +152,9 @@ impl AnyQuery {
                 routing::platform::appearances::APPEARANCES_SINCE
             }
             WireQuery::ResponsesSince(_) => routing::response::RESPONSES_SINCE,
-            WireQuery::Search(search) if search.sort.key == SortKey::Activity => routing::helpdesk::ACTIVITY_SINCE,
+            WireQuery::Search(search) if matches!(search.sort.key, SortKey::Activity | SortKey::Waiting) => {
+                routing::helpdesk::ACTIVITY_SINCE
+            }
             WireQuery::MeasureConversations(request) => {
                 let versions = request.measures.iter().map(|measure| measure.metric.since());
                 versions.max().unwrap_or(1)

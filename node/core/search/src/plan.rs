@@ -244,6 +244,7 @@ impl Plan {
             SortKey::Closed => (Some(Column::Closed), Vec::new()),
             SortKey::Priority => (Some(Column::Priority), Vec::new()),
             SortKey::SlaDue => (Some(Column::SlaDue), Vec::new()),
+            SortKey::Waiting => (None, Vec::new()),
             SortKey::Relevance => (None, boosts(query)),
         };
         let direction = query.sort.direction;

@@ -167,6 +167,9 @@ pub enum SortKey {
     /// When the latest message or note was written, or when the conversation was closed. Documents have only the second,
     /// so the caller supplies open conversations in [`Query::merged`]. With text, it is the same as `Updated`.
     Activity,
+    /// How long the customer has waited for a reply. No document has it, so the caller supplies open conversations in
+    /// [`Query::merged`].
+    Waiting,
 }
 
 /// The direction of a sort.

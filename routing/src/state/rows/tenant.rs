@@ -281,6 +281,12 @@ impl Tenant {
         Some(self.stored.conversations.get(&id)?.active_at_ms())
     }
 
+    /// Returns the time since which a person has owed a conversation's customer a [response](crate::response), if they
+    /// do. It is always `None` in log version 1.
+    pub fn owed_since_ms(&self, id: ConversationId) -> Option<Millis> {
+        self.stored.conversations.get(&id)?.owed_since_ms()
+    }
+
     /// Returns the stored form of a conversation, or `None` unless it is closed and in memory.
     pub fn closed(&self, id: ConversationId) -> Option<ClosedConversation> {
         let row = self.stored.conversations.get(&id)?;

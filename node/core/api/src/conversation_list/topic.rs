@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use protocol::access::{Permission, Requirement};
 use runtime::problem::Problem;
 
-use super::{ConversationListParams, bad_parameter, search_text, staff_page};
+use super::{ConversationListParams, bad_parameter, present_ms, search_text, staff_page, until_next_step};
 
 /// A conversation list as a topic. Each row is an item, so an update has only the rows that changed.
 pub(crate) const TOPIC: Topic = Topic {
@@ -61,11 +61,13 @@ impl Source for List {
 
     fn load<'a>(&'a mut self, request: &'a WatchRequest, pace: Duration) -> BoxFuture<'a, Result<Loaded, Problem>> {
         Box::pin(async move {
+            let step_ms = self.params.has_ages().then(present_ms);
             let Json(mut page) = staff_page(&request.state, &request.identity, &self.params).await?;
             let (rows, mut items) = (std::mem::take(&mut page.conversations), Items::default());
             rows.iter().for_each(|row| items.insert(&row.conversation, row));
             // No change of a conversation announces that the index is complete again.
             let reload_after = page.incomplete.then(|| 4 * pace);
+            let reload_after = reload_after.or(step_ms.map(|step_ms| until_next_step(step_ms, pace)));
             let mut page = serde_json::to_value(page).map_err(|_| Problem::internal())?;
             page["conversations"] = rows.iter().map(|row| row.conversation.to_string()).collect();
             items.insert("page", &page);

@@ -16,8 +16,9 @@ use crate::conversation_list::{ConversationListParams, search_text};
 /// A named filter for the conversation list.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct View {
-    /// The view's ID: `mine`, `unassigned`, `mentions`, `following`, `starred`, `snoozed`, `all`, `resolved`, `spam`,
-    /// `quarantine`, `sla-at-risk`, `queue-ID`, `team-NAME`, `channel-NAME`, or the generated ID of a saved view.
+    /// The view's ID: `mine`, `unassigned`, `mentions`, `following`, `starred`, `sent`, `pending`, `snoozed`, `all`,
+    /// `resolved`, `spam`, `quarantine`, `sla-at-risk`, `queue-ID`, `team-NAME`, `channel-NAME`, or the generated ID of a
+    /// saved view.
     pub id: String,
     /// The origin of the view.
     pub kind: ViewKind,
@@ -30,7 +31,7 @@ pub struct View {
     /// Whether the caller may change or delete the view.
     pub editable: bool,
     /// The number of unresolved conversations that the caller sees in the view. Absent if the view has only resolved
-    /// conversations, or cannot be counted at the moment.
+    /// conversations, is `sent`, or cannot be counted at the moment.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub count: Option<u64>,
     /// The 500 conversations that the caller starred last. Only the view `starred` has it.

@@ -8,16 +8,18 @@ use engine::service::scope::open_scope;
 use engine::watch::{Interest, Items, Loaded, Others, Source, Topic, WatchRequest};
 use futures::future::BoxFuture;
 use protocol::access::{Permission, Requirement};
+use routing::ids::Millis;
 use runtime::problem::Problem;
 use tokio::time::Instant;
 
 use super::{View, ViewSearch, count, searches_of, views_of};
+use crate::conversation_list::{ConversationListParams, present_ms, until_next_step};
 
 /// The counts that need the search index cost far more than the others, so they are loaded this many times less often.
 const INDEX_PACES: u32 = 6;
 
-/// The interval at which views with `text` or `company` are counted again. A message or a contact can change them
-/// without moving a conversation between other lists.
+/// The interval at which views that search entries or have a `company` are counted again. A message or a contact
+/// can change them without moving a conversation between other lists.
 const RECOUNT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The views as a topic. Each count is an item, so an update has only the counts that changed.
@@ -34,6 +36,8 @@ struct Counts {
     in_memory: Vec<ViewSearch>,
     in_index: Vec<ViewSearch>,
     indexed_at: Option<Instant>,
+    /// The present as of which the filters were parsed, if one of them depends on it.
+    step_ms: Option<Millis>,
     interest: Interest,
 }
 
@@ -52,11 +56,17 @@ async fn open(request: &WatchRequest) -> Result<Box<dyn Source>, Problem> {
     request.without_params()?;
     let WatchRequest { state, identity, .. } = request;
     let views = views_of(state, identity).await?;
+    let has_ages = |view: &View| ConversationListParams::from_pairs(&view.filter).is_ok_and(|params| params.has_ages());
+    let step_ms = views.iter().any(has_ages).then(present_ms);
     let searches = searches_of(state, identity, &views).await?.into_iter();
     let (in_index, in_memory): (Vec<_>, Vec<_>) = searches.partition(uses_index);
-    let counts_unread = in_memory.iter().any(|(_, (_, criteria))| criteria.requires_unread());
+    let follows_messages = in_memory.iter().any(|(_, (_, criteria))| criteria.follows_messages());
     let interest = Interest {
-        impact: if counts_unread { Impact::Row } else { Impact::Membership },
+        impact: if follows_messages {
+            Impact::Row
+        } else {
+            Impact::Membership
+        },
         agent: identity.agent(),
         others: Some(Others {
             scope: open_scope(identity),
@@ -70,6 +80,7 @@ async fn open(request: &WatchRequest) -> Result<Box<dyn Source>, Problem> {
         in_memory,
         in_index,
         indexed_at: None,
+        step_ms,
         interest,
     }))
 }
@@ -80,6 +91,18 @@ impl Counts {
             items.insert(&self.views[*position].id, count);
         }
         items
+    }
+
+    /// Parses the filters again if their ages have moved on.
+    async fn follow_time(&mut self, request: &WatchRequest) -> Result<(), Problem> {
+        let step_ms = self.step_ms.map(|_| present_ms());
+        if step_ms != self.step_ms {
+            let searches = searches_of(&request.state, &request.identity, &self.views).await?;
+            let (in_index, in_memory): (Vec<_>, Vec<_>) = searches.into_iter().partition(uses_index);
+            (self.in_index, self.in_memory) = (in_index, in_memory);
+            (self.step_ms, self.indexed_at) = (step_ms, None);
+        }
+        Ok(())
     }
 
     /// Loads the counts from the index if it is their turn. Returns the time after which they must be loaded anyway.
@@ -100,9 +123,12 @@ impl Counts {
         let counts = count(state, identity, &self.in_index).await?;
         self.base = self.with(without_counts(&self.views), &counts);
         self.indexed_at = Some(Instant::now());
-        let has_text = self.in_index.iter().any(|(_, (text, _))| !text.is_empty());
+        let searches_entries = self
+            .in_index
+            .iter()
+            .any(|(_, (text, criteria))| criteria.searches_entries(text));
         // A count is absent while the index is down.
-        let may_be_outdated = has_company || has_text || counts.len() < self.in_index.len();
+        let may_be_outdated = has_company || searches_entries || counts.len() < self.in_index.len();
         Ok(may_be_outdated.then_some(RECOUNT_INTERVAL))
     }
 }
@@ -114,7 +140,10 @@ impl Source for Counts {
 
     fn load<'a>(&'a mut self, request: &'a WatchRequest, pace: Duration) -> BoxFuture<'a, Result<Loaded, Problem>> {
         Box::pin(async move {
-            let reload_after = self.load_from_index(request, pace).await?;
+            self.follow_time(request).await?;
+            let recount_after = self.load_from_index(request, pace).await?;
+            let next_step = self.step_ms.map(|step_ms| until_next_step(step_ms, pace));
+            let reload_after = recount_after.into_iter().chain(next_step).min();
             let counts = count(&request.state, &request.identity, &self.in_memory).await?;
             let items = Arc::new(self.with(self.base.clone(), &counts));
             Ok(Loaded { items, reload_after })

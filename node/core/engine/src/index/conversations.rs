@@ -1,6 +1,6 @@
 //! Answers lists and searches of conversations, from memory and from the index.
 //!
-//! A list takes only closed conversations from the index, so it never has an open one indexed.
+//! A list takes only closed conversations from the index, so it has no open one indexed unless it searches entries.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use super::source::ReplicaSource;
 use super::tracker::Progress;
 use super::writer::TenantIndex;
 use super::{filter, hits, properties};
-use crate::query::{FoundConversations, Replica, Search, SearchCriteria, has_search_terms};
+use crate::query::{FoundConversations, Replica, Search, SearchCriteria};
 
 /// The most contacts through which a text, or one of its words, finds conversations.
 const CONTACTS_MAX: usize = 100;
@@ -67,7 +67,7 @@ enum FromMemory {
     All(FoundConversations),
     /// This many conversations match that are not closed. The query now asks the index for the others.
     Open(u64),
-    /// The query has text.
+    /// The query searches the entries of transcripts.
     Nothing,
 }
 
@@ -80,7 +80,7 @@ fn from_memory(
     query: &mut Query,
 ) -> Result<FromMemory, EngineError> {
     let criteria = &request.criteria;
-    if !query.text.is_empty() {
+    if criteria.searches_entries(&request.text) {
         return Ok(FromMemory::Nothing);
     }
     // A lookup by number also finds a closed conversation that is in memory.
@@ -119,10 +119,11 @@ impl Indexer {
         let shared = Arc::clone(&request);
         let prepared = self.lists.in_turn(source, tenant, move |replica, lists| {
             let filter = filter::conversations(replica, &shared.criteria)?;
-            let mut all = vec![match has_search_terms(&shared.text) {
+            let mut all = vec![match shared.criteria.searches_entries(&shared.text) {
                 true => lists.for_index(replica, &shared.criteria, filter.clone(), shared.scope.as_ref())?,
                 false => filter.clone(),
             }];
+            all.extend(filter::of_entries(&shared.criteria));
             all.extend(shared.scope.iter().map(filter::readable));
             let mut query = index_query(
                 &shared.text,

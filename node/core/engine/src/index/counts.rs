@@ -54,9 +54,11 @@ fn from_memory(
         };
         if criteria.count_needs_index(text) {
             let filter = lists.for_index(replica, &criteria, filter, scope)?;
+            let mut all = vec![filter, scope.map_or(Filter::All, filter::readable)];
+            all.extend(filter::of_entries(&criteria));
             let query = Query {
                 text: TextQuery::parse(text),
-                filter: Filter::And(vec![filter, scope.map_or(Filter::All, filter::readable)]),
+                filter: Filter::And(all),
                 limit: 0,
                 count: true,
                 ..Query::default()
@@ -84,11 +86,11 @@ impl Indexer {
         tenant: TenantId,
         request: Arc<CountConversations>,
     ) -> Result<Vec<Option<u64>>, EngineError> {
-        let reads_contacts = request.reads_contacts;
+        let (reads_contacts, shared) = (request.reads_contacts, Arc::clone(&request));
         let prepared = self.lists.in_turn(source, tenant, move |replica, lists| {
             Ok((
                 replica.with_tenant(Tenant::feed)?.1,
-                from_memory(replica, lists, &request)?,
+                from_memory(replica, lists, &shared)?,
             ))
         });
         let (feed, (mut counts, queries)) = prepared.await?;
@@ -98,8 +100,9 @@ impl Indexer {
         }
         let from_index = async {
             for (position, mut query) in queries {
-                // Only quarantined email is counted without text, and it is closed.
-                let (index, state) = if query.text.is_empty() {
+                let (text, criteria) = &request.searches[position];
+                // The only other count from the index is that of quarantined email, which is closed.
+                let (index, state) = if !criteria.searches_entries(text) {
                     let wanted = Coverage {
                         closed: feed,
                         ..Coverage::default()

@@ -168,7 +168,9 @@ pub(super) struct Built {
 pub(super) fn conversation(replica: &Replica<'_>, view: &ConversationView) -> Result<Built, EngineError> {
     let mut document = ConversationDocument::new(view.conversation, view.channel.clone(), view.customer.clone());
     let (mut facts, mut last_seq) = (FactsBuilder::default(), 0);
+    let mut of_entries = BTreeSet::new();
     replica.visit_transcript(view.conversation, |page| {
+        of_entries.extend(page.iter().flat_map(properties::of_entry));
         last_seq = page.last().map_or(last_seq, |entry| entry.seq);
         page.iter().for_each(|entry| facts.add(entry));
         document
@@ -189,6 +191,7 @@ pub(super) fn conversation(replica: &Replica<'_>, view: &ConversationView) -> Re
     }
     document.tags = view.features.tags.iter().cloned().collect();
     document.properties = properties::all(view);
+    document.properties.extend(of_entries);
     document.properties.extend(super::conditions::properties(view));
     let attributes = view.attributes.iter();
     document.fields = attributes

@@ -13,8 +13,8 @@ use search::{Filter, TimeField};
 
 use super::documents::{EMAIL_DOMAIN, IS_COMPANY};
 use super::properties::{
-    DISPOSITION, MENTIONED, NUMBER, QUARANTINE, SLA_AT_RISK, SPAM, STATUS, TEAM, UNANSWERED_TRANSCRIPT, UNREAD,
-    VISIBLE_TO_QUEUE, is,
+    ATTACHMENT, DISPOSITION, MENTIONED, NEEDS_REPLY, NUMBER, QUARANTINE, REPLIED, SLA_AT_RISK, SPAM, STATUS, TEAM,
+    UNANSWERED_TRANSCRIPT, UNREAD, VISIBLE_TO_QUEUE, is,
 };
 use crate::query::{self, AssigneeFilter, ContactSelection, Replica, SearchContacts, SearchCriteria, SearchScope};
 
@@ -98,7 +98,17 @@ pub(super) fn of_contact(replica: &Replica<'_>, customer: &CustomerId) -> Result
     Ok(any(ids, Filter::Customer))
 }
 
-/// Returns the filter of a conversation search, without the caller's permissions.
+/// Returns the conditions on a transcript's entries, which only the index can apply. Each must be a direct part of the
+/// query's `And`, where a [probe](super::probe::Probe) looks for it.
+pub(super) fn of_entries(criteria: &SearchCriteria) -> impl Iterator<Item = Filter> {
+    criteria.fields.iter().filter_map(|(name, value)| match name.as_str() {
+        query::ATTACHMENT_FIELD => Some(is(ATTACHMENT, value)),
+        query::REPLIED_FIELD => Some(is(REPLIED, value)),
+        _ => None,
+    })
+}
+
+/// Returns the filter of a conversation search, without the caller's permissions and [`of_entries`].
 pub(super) fn conversations(replica: &Replica<'_>, criteria: &SearchCriteria) -> Result<Filter, EngineError> {
     let mut all = Vec::from_iter(criteria.number.map(|number| is(NUMBER, number)));
     if !criteria.statuses.is_empty() {
@@ -117,6 +127,8 @@ pub(super) fn conversations(replica: &Replica<'_>, criteria: &SearchCriteria) ->
     for (name, value) in &criteria.fields {
         all.push(match name.as_str() {
             query::UNREAD_FIELD => is(UNREAD, value),
+            query::NEEDS_REPLY_FIELD => is(NEEDS_REPLY, value),
+            query::ATTACHMENT_FIELD | query::REPLIED_FIELD => continue,
             query::IDS_FIELD => one_of(value),
             _ => any(stored_names(name), |name| field(&(name, value.clone()))),
         });

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Deref;
 
 use routing::event::ConversationView;
+use routing::helpdesk::ConversationStatus;
 use routing::ids::{ConversationId, Millis};
 use routing::state::Tenant;
 use search::{Filter, SortKey, TimeField};
@@ -15,16 +16,27 @@ use crate::query::{involved_agents, is_unread};
 /// The number of conversations that are copied at a time while the state is locked.
 pub(super) const CHUNK: usize = 128;
 
-/// A conversation in memory, with the sort value that its view lacks. The view's encoding is frozen.
+/// A conversation in memory, with the sort values that its view lacks. The view's encoding is frozen.
 pub(super) struct Listed {
     view: ConversationView,
     active_at_ms: Millis,
+    /// The time since which the customer has waited for a reply, if they do.
+    waiting_since_ms: Option<Millis>,
 }
 
 impl Listed {
     pub(super) fn new(tenant: &Tenant, view: ConversationView) -> Self {
         let active_at_ms = tenant.active_at_ms(view.conversation).unwrap_or(view.started_at_ms);
-        Self { view, active_at_ms }
+        // The state has no such time while a bot has the conversation, or in log version 1.
+        let waiting_since_ms = tenant
+            .owed_since_ms(view.conversation)
+            .or(view.awaiting_reply.then_some(active_at_ms))
+            .filter(|_| view.status != ConversationStatus::Resolved);
+        Self {
+            view,
+            active_at_ms,
+            waiting_since_ms,
+        }
     }
 }
 
@@ -77,7 +89,7 @@ pub(super) fn follows_messages(filter: &Filter) -> bool {
         Filter::And(parts) | Filter::Or(parts) => parts.iter().any(follows_messages),
         Filter::Not(excluded) => follows_messages(excluded),
         Filter::Time { field, .. } => *field == TimeField::Updated,
-        Filter::Property { name, .. } => name == properties::UNREAD,
+        Filter::Property { name, .. } => name == properties::UNREAD || name == properties::NEEDS_REPLY,
         _ => false,
     }
 }
@@ -140,5 +152,9 @@ pub(super) fn sort_value(key: SortKey, view: &Listed) -> u64 {
             .unwrap_or(search::NO_DEADLINE_MS),
         SortKey::Relevance => 0,
         SortKey::Activity => closed_at_ms(view).unwrap_or(view.active_at_ms),
+        // Unlike the length of the wait, its start does not change with time.
+        SortKey::Waiting => view
+            .waiting_since_ms
+            .map_or(0, |since_ms| search::NO_DEADLINE_MS.saturating_sub(since_ms)),
     }
 }

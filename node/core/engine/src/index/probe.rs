@@ -9,6 +9,7 @@ use search::{Filter, Query};
 
 use super::memory::{CHUNK, matches, named_conversations};
 use super::pending::Pending;
+use super::properties::is_of_entries;
 use crate::query::Replica;
 
 /// A request that the index answer one query as if everything up to a feed position were indexed.
@@ -16,7 +17,10 @@ use crate::query::Replica;
 /// An outdated document matters only if it matches the query, or its replacement would.
 pub(super) struct Probe {
     pub feed: u64,
+    /// The query's filter without `of_entries`.
     filter: Filter,
+    /// The properties of entries that the query requires, as (name, value). Like its text, only tokens can rule them out.
+    of_entries: Vec<(String, String)>,
     /// Each clause of the text, with its alternative, which may only name contacts and numbers. `None` if the text has
     /// no words, and so matches nothing.
     clauses: Option<Vec<(ClauseMatcher, Option<Filter>)>>,
@@ -28,9 +32,20 @@ impl Probe {
         let clauses = query.text.clauses().iter().enumerate();
         let clauses = clauses.map(|(place, clause)| (clause.into(), query.alternatives.get(place).cloned()));
         let clauses: Vec<_> = clauses.collect();
+        let (mut filter, mut of_entries) = (query.filter.clone(), Vec::new());
+        if let Filter::And(all) = &mut filter {
+            all.retain(|part| match part {
+                Filter::Property { name, value } if is_of_entries(name) => {
+                    of_entries.push((name.clone(), value.clone()));
+                    false
+                }
+                _ => true,
+            });
+        }
         Self {
             feed,
-            filter: query.filter.clone(),
+            filter,
+            of_entries,
             clauses: (query.text.is_empty() || !clauses.is_empty()).then_some(clauses),
             is_met: AtomicBool::new(false),
         }
@@ -41,6 +56,7 @@ impl Probe {
         Self {
             feed,
             filter: Filter::default(),
+            of_entries: Vec::new(),
             clauses: None,
             is_met: AtomicBool::new(false),
         }
@@ -71,13 +87,14 @@ impl Probe {
         })?;
         let (mut outdated, mut candidates) = (Vec::new(), Vec::new());
         for (id, dirty) in &pending.conversations {
-            let has_text = || {
+            let has_content = || {
                 dirty.tokens.as_ref().is_none_or(|tokens| {
                     let mut all = clauses.iter().zip(&named);
                     all.all(|((clause, _), named)| tokens.contains(clause) || named.contains(id))
+                        && self.of_entries.iter().all(|property| tokens.has_property(property))
                 })
             };
-            if dirty.first > self.feed || dirty.retry_at.is_some() || !has_text() {
+            if dirty.first > self.feed || dirty.retry_at.is_some() || !has_content() {
                 continue;
             }
             let document = pending.known.get(id).and_then(|known| known.document.as_deref());

@@ -2,15 +2,24 @@
 
 use std::borrow::Cow;
 
-use routing::event::ConversationView;
+use routing::conversation::files::ORIGINAL_EMAIL;
+use routing::event::{ConversationView, Entry, EntryKind};
+use routing::helpdesk::ConversationStatus;
+use routing::response::{Action, agent_of};
 use search::Filter;
 
 use crate::query::{is_unanswered_transcript, is_visible_to_queue};
 
+/// Present only if the transcript has a file. See [`of_entry`].
+pub(super) const ATTACHMENT: &str = "attachment";
 pub(super) const DISPOSITION: &str = "disposition";
 pub(super) const MENTIONED: &str = "mentioned";
+/// Present only if it is `true`.
+pub(super) const NEEDS_REPLY: &str = "needs_reply";
 pub(super) const NUMBER: &str = "number";
 pub(super) const QUARANTINE: &str = "quarantine";
+/// The agents who have replied. See [`of_entry`].
+pub(super) const REPLIED: &str = "replied";
 pub(super) const SLA_AT_RISK: &str = "sla_at_risk";
 pub(super) const SPAM: &str = "spam";
 pub(super) const STATUS: &str = "status";
@@ -35,6 +44,7 @@ pub(super) fn values<'a>(view: &'a ConversationView, name: &str) -> impl Iterato
     let flag = |is_set: bool| Some(Cow::Borrowed(if is_set { "true" } else { "false" }));
     let single = match name {
         DISPOSITION => view.disposition.as_deref().map(Cow::Borrowed),
+        NEEDS_REPLY if view.awaiting_reply && view.status != ConversationStatus::Resolved => flag(true),
         NUMBER => Some(view.number.to_string().into()),
         QUARANTINE => flag(view.quarantine.is_some()),
         SLA_AT_RISK => flag(view.sla.as_ref().is_some_and(|sla| sla.is_at_risk())),
@@ -54,11 +64,12 @@ pub(super) fn values<'a>(view: &'a ConversationView, name: &str) -> impl Iterato
         .chain(mentioned.map(|agent| agent.to_string().into()))
 }
 
-/// Returns all of a conversation's properties, as (name, value).
+/// Returns all properties that a conversation's view determines, as (name, value).
 pub(super) fn all(view: &ConversationView) -> Vec<(String, String)> {
     let names = [
         DISPOSITION,
         MENTIONED,
+        NEEDS_REPLY,
         NUMBER,
         QUARANTINE,
         SLA_AT_RISK,
@@ -72,4 +83,21 @@ pub(super) fn all(view: &ConversationView) -> Vec<(String, String)> {
     names
         .flat_map(|name| values(view, name).map(move |value| (name.to_owned(), value.into_owned())))
         .collect()
+}
+
+/// Returns the properties that an entry gives its conversation, as (name, value). The lists in memory lack them.
+pub(super) fn of_entry(entry: &Entry) -> impl Iterator<Item = (String, String)> + use<> {
+    // Every email has its original as a file.
+    let is_attachment = matches!(&entry.kind, EntryKind::File { name, .. } if name != ORIGINAL_EMAIL);
+    let replier = Action::of(&entry.kind)
+        .filter(|(_, action)| *action != Action::Note && !entry.kind.is_deleted())
+        .and_then(|(author, _)| agent_of(author));
+    let attachment = is_attachment.then(|| (ATTACHMENT.to_owned(), true.to_string()));
+    let reply = replier.map(|agent| (REPLIED.to_owned(), agent.to_string()));
+    attachment.into_iter().chain(reply)
+}
+
+/// Returns whether a property comes from [`of_entry`].
+pub(super) fn is_of_entries(name: &str) -> bool {
+    name == ATTACHMENT || name == REPLIED
 }

@@ -1,5 +1,7 @@
 //! The tokens of a deferred conversation, by which a search decides whether to have it indexed.
 
+use std::collections::BTreeSet;
+
 use routing::event::{ConversationView, Entry};
 use routing::ids::{ConversationId, Seq};
 use runtime::error::EngineError;
@@ -8,6 +10,7 @@ use search::text::{ClauseMatcher, TokenizedText};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::documents::{Built, entry_text, searchable_fields};
+use super::properties;
 use crate::query::Replica;
 
 /// The most tokens that are kept for one tenant, in bytes.
@@ -24,6 +27,8 @@ pub(super) fn room(others: usize) -> usize {
 #[derive(Debug, Default)]
 pub(super) struct Tokens {
     text: TokenizedText,
+    /// The [properties of the entries](properties::of_entry), as (name, value).
+    properties: BTreeSet<(String, String)>,
     /// The last entry that was added.
     through: Seq,
     /// A hash of the fields that were added last.
@@ -37,8 +42,13 @@ impl Tokens {
         for item in &built.document.text[..built.entries] {
             text.push(item);
         }
+        let all = built.document.properties.iter();
         Self {
             text,
+            properties: all
+                .filter(|(name, _)| properties::is_of_entries(name))
+                .cloned()
+                .collect(),
             through: built.last_seq,
             fields: None,
         }
@@ -50,6 +60,10 @@ impl Tokens {
 
     pub(super) fn contains(&self, clause: &ClauseMatcher) -> bool {
         self.text.contains(clause)
+    }
+
+    pub(super) fn has_property(&self, property: &(String, String)) -> bool {
+        self.properties.contains(property)
     }
 
     /// Returns whether the transcript was added up to entry `seq`.
@@ -66,6 +80,7 @@ impl Tokens {
 
     fn add(&mut self, entry: &Entry) {
         self.through = entry.seq;
+        self.properties.extend(properties::of_entry(entry));
         if let Some(text) = entry_text(entry) {
             self.text.push(&text);
         }

@@ -136,6 +136,12 @@ pub struct SearchCriteria {
 pub(crate) const UNREAD_FIELD: &str = ":unread";
 /// Like [`UNREAD_FIELD`], for [`SearchCriteria::require_one_of`]. Its value is a comma-separated list of IDs.
 pub(crate) const IDS_FIELD: &str = ":ids";
+/// Like [`UNREAD_FIELD`], for [`SearchCriteria::require_needs_reply`].
+pub(crate) const NEEDS_REPLY_FIELD: &str = ":needs_reply";
+/// Like [`UNREAD_FIELD`], for [`SearchCriteria::require_reply_by`].
+pub(crate) const REPLIED_FIELD: &str = ":replied";
+/// Like [`UNREAD_FIELD`], for [`SearchCriteria::require_attachment`].
+pub(crate) const ATTACHMENT_FIELD: &str = ":attachment";
 
 impl SearchCriteria {
     /// Accepts only these conversations.
@@ -151,7 +157,37 @@ impl SearchCriteria {
 
     /// Returns whether [`Self::require_unread`] was called, so that any message or read receipt can change the result.
     pub fn requires_unread(&self) -> bool {
-        self.fields.iter().any(|(name, _)| name == UNREAD_FIELD)
+        self.has_field(UNREAD_FIELD)
+    }
+
+    /// Accepts only the unresolved conversations in which the customer's latest message is unanswered.
+    pub fn require_needs_reply(&mut self) {
+        self.fields.push((NEEDS_REPLY_FIELD.to_owned(), true.to_string()));
+    }
+
+    /// Accepts only the conversations in which `agent` has sent a message or a file. Notes do not count.
+    pub fn require_reply_by(&mut self, agent: AgentId) {
+        self.fields.push((REPLIED_FIELD.to_owned(), agent.to_string()));
+    }
+
+    /// Accepts only the conversations whose transcript has a file.
+    pub fn require_attachment(&mut self) {
+        self.fields.push((ATTACHMENT_FIELD.to_owned(), true.to_string()));
+    }
+
+    fn has_field(&self, wanted: &str) -> bool {
+        self.fields.iter().any(|(name, _)| name == wanted)
+    }
+
+    /// Returns whether a message can change which of the conversations in memory match.
+    pub fn follows_messages(&self) -> bool {
+        self.requires_unread() || self.has_field(NEEDS_REPLY_FIELD) || self.updated.is_set()
+    }
+
+    /// Returns whether a search with these conditions and `text` depends on what transcripts contain. Only the index
+    /// knows that, even of open conversations.
+    pub fn searches_entries(&self, text: &str) -> bool {
+        self.has_field(REPLIED_FIELD) || self.has_field(ATTACHMENT_FIELD) || !TextQuery::parse(text).is_empty()
     }
 
     /// Returns whether [unanswered transcripts](is_unanswered_transcript) are left out. Every search does so, unless it
@@ -164,13 +200,13 @@ impl SearchCriteria {
 
     /// Returns whether a [`Search`] with these conditions and `text` may need the index.
     pub fn list_needs_index(&self, text: &str) -> bool {
-        !self.excludes_closed() || !TextQuery::parse(text).is_empty()
+        !self.excludes_closed() || self.searches_entries(text)
     }
 
     /// Returns whether [`CountConversations`] needs the index for this search. Quarantined email is counted although it
     /// is resolved, and only the index has it after its eviction.
     pub fn count_needs_index(&self, text: &str) -> bool {
-        self.quarantine == Some(true) || !TextQuery::parse(text).is_empty()
+        self.quarantine == Some(true) || self.searches_entries(text)
     }
 
     /// Returns whether no closed conversation can match, so that all matches are in memory.
@@ -179,6 +215,7 @@ impl SearchCriteria {
         by_status
             || self.sla_at_risk == Some(true)
             || self.requires_unread()
+            || self.has_field(NEEDS_REPLY_FIELD)
             || self.agent.is_some()
             || (!self.phases.is_empty() && !self.phases.contains(&Phase::Closed))
     }

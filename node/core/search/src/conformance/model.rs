@@ -102,6 +102,7 @@ fn query() -> impl Strategy<Value = Query> {
         SortKey::Priority,
         SortKey::SlaDue,
         SortKey::Activity,
+        SortKey::Waiting,
     ]);
     (typed, filter(), keys, any::<bool>(), 1..8_usize).prop_map(|(typed, filter, key, is_ascending, limit)| {
         let direction = if is_ascending {
@@ -179,6 +180,7 @@ fn scan(documents: &BTreeMap<ConversationId, ConversationDocument>, query: &Quer
         SortKey::Closed => time(document, TimeField::Closed),
         SortKey::Priority => Some(u64::from(document.priority)),
         SortKey::SlaDue => document.sla_due_ms.or(Some(u64::MAX)),
+        SortKey::Waiting => None,
         SortKey::Relevance => unreachable!("relevance is not generated"),
     });
     if query.sort.direction == Direction::Descending {

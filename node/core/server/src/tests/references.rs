@@ -241,7 +241,7 @@ async fn a_condition_can_name_what_is_not_defined_yet_but_its_ids_must_exist() {
 #[test]
 fn every_parameter_of_a_view_is_walked_or_names_no_setting() {
     let plain = "text status phase number mentioned spam quarantine sla_at_risk priority_min company channel customer \
-                 unread following starred ids sort order cursor limit count";
+                 unread needs_reply replied attachment following starred ids sort order cursor limit count";
     let conditions = json!({"all": [{"field": "tag", "operator": "is", "values": ["x"]}]});
     let values = [SPARE.to_string(), NOA.to_string(), conditions.to_string()];
     let parameters = &super::openapi_document()["paths"]["/v1/conversations"]["get"]["parameters"];
@@ -250,7 +250,7 @@ fn every_parameter_of_a_view_is_walked_or_names_no_setting() {
     for parameter in parameters.filter(|parameter| parameter["in"] == "query") {
         let name = parameter["name"].as_str().unwrap();
         let is_walked = values.iter().any(|value| !of_filter(name, value).is_empty());
-        let is_plain = name.ends_with("_ms") || plain.split(' ').any(|word| word == name);
+        let is_plain = name.ends_with("_ms") || name.ends_with("_hours") || plain.split(' ').any(|word| word == name);
         assert_ne!(is_walked, is_plain, "{name}");
         walked += usize::from(is_walked);
     }

@@ -3,7 +3,8 @@
 use routing::command::Command;
 use routing::settings::saved_views::SAVED_VIEWS_MAX;
 use serde_json::{Value, json};
-use testing::{AIKO, BERT, OWN_TENANT, QUEUE, TestNode, agent, supervisor};
+use testing::uploads::send;
+use testing::{AIKO, BERT, OWN_TENANT, QUEUE, TestNode, agent, customer, supervisor};
 
 use super::inbox::{numbers, staffed_rig, start, update};
 
@@ -52,6 +53,7 @@ async fn counts_match_the_lists_that_the_caller_sees() {
         (&aiko, "mine", &[1][..]),
         (&aiko, "unassigned", &[7]),
         (&aiko, "mentions", &[]),
+        (&aiko, "pending", &[]),
         (&aiko, "snoozed", &[4, 3]),
         (&aiko, "all", &[7, 1]),
         (&bert, "mentions", &[7]),
@@ -75,6 +77,79 @@ async fn counts_match_the_lists_that_the_caller_sees() {
         assert_eq!(view["count"], json!(count), "{id}");
     }
     assert!(views(&rig, &bert).await.iter().all(|view| view["kind"] != "queue"));
+}
+
+/// Posts to a conversation's `messages` or `notes`.
+async fn write(rig: &TestNode, id: &str, route: &str, token: &str) {
+    let (path, body) = (
+        format!("/v1/conversations/{id}/{route}"),
+        json!({"body": {"text": "Hello"}}),
+    );
+    rig.post(&path, token, body).await.ok();
+}
+
+#[tokio::test]
+async fn a_wait_lasts_from_the_first_unanswered_message_until_a_reply() {
+    let (rig, sue, aiko) = (staffed_rig().await, supervisor(), agent("aiko"));
+    let (ann, bob) = (start(&rig, "ann").await, start(&rig, "bob").await);
+    update(&rig, &start(&rig, "cy").await, json!({"status": "resolved"})).await;
+    rig.assign(&ann).await;
+    let list = async |query: &str| numbers(&rig, &sue, &format!("sort=waiting&limit=1&{query}")).await;
+
+    write(&rig, &ann, "messages", &customer("ann")).await;
+    write(&rig, &bob, "notes", &sue).await;
+    assert_eq!(list("order=desc").await, [1, 2, 3]);
+    assert_eq!(list("order=asc").await, [3, 2, 1]);
+    assert_eq!(list("needs_reply=true").await, [1, 2]);
+
+    write(&rig, &ann, "messages", &aiko).await;
+    assert_eq!(list("status=open").await, [2, 1]);
+    assert_eq!(list("needs_reply=true").await, [2]);
+    assert_eq!(list("needs_reply=true&text=parcel").await, [2]);
+
+    write(&rig, &ann, "messages", &customer("ann")).await;
+    assert_eq!(list("needs_reply=true").await, [2, 1]);
+    let refused = rig.get("/v1/conversations?needs_reply=false", &sue).await;
+    assert_eq!(refused.problem(), (400, "bad_parameter"));
+}
+
+#[tokio::test]
+async fn replies_and_attachments_are_found_at_once_and_after_resolving() {
+    let (rig, sue, aiko) = (staffed_rig().await, supervisor(), agent("aiko"));
+    let (ann, bob) = (start(&rig, "ann").await, start(&rig, "bob").await);
+    rig.assign(&ann).await;
+    let view = json!({"name": "Files", "filter": {"attachment": "true"}});
+    rig.post("/v1/views", &sue, view).await.ok();
+    write(&rig, &ann, "notes", &aiko).await;
+    assert!(numbers(&rig, &aiko, "replied=me").await.is_empty());
+    assert_eq!(saved(&rig, &sue).await, json!([["Files", 0, true]]));
+
+    write(&rig, &ann, "messages", &aiko).await;
+    let upload = format!("/v1/conversations/{bob}/files?name=receipt.txt");
+    assert_eq!(
+        send(&rig, "POST", &upload, &customer("bob"), &[], b"paid")
+            .await
+            .status(),
+        201
+    );
+    assert_eq!(saved(&rig, &sue).await, json!([["Files", 1, true]]));
+    assert_eq!(numbers(&rig, &sue, "attachment=true&unread=true").await, [2]);
+    for is_resolved in [false, true] {
+        if is_resolved {
+            for id in [&ann, &bob] {
+                update(&rig, id, json!({"status": "resolved"})).await;
+            }
+        }
+        assert_eq!(numbers(&rig, &aiko, "replied=me&sort=activity").await, [1]);
+        assert!(numbers(&rig, &sue, "replied=me").await.is_empty());
+        assert_eq!(numbers(&rig, &sue, "attachment=true").await, [2]);
+    }
+    let sent = views(&rig, &aiko)
+        .await
+        .into_iter()
+        .find(|view| view["id"] == "sent")
+        .unwrap();
+    assert_eq!(json!([sent["filter"]["replied"], sent["count"]]), json!(["me", null]));
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use engine::watch::{Watch, Watches};
+use engine::watch::{Watch, WatchRequest, Watches};
 use gateway::websocket::node::authenticate_caller;
 use protocol::access::{Permission, Permissions};
 use protocol::frames::ServerFrame;
@@ -190,6 +190,45 @@ async fn watches_and_lists_agree_with_the_index_after_random_changes() {
             assert_eq!(client.views(), rig.get("/v1/views", token).await.ok(), "round {round}");
         }
     }
+}
+
+#[tokio::test]
+async fn only_a_watch_with_an_age_is_loaded_again_as_time_passes() {
+    let (rig, sue) = (staffed_rig().await, supervisor());
+    // The rig's commands have times in 1970.
+    start(&rig, "ann").await;
+    assert_eq!(numbers(&rig, &sue, "status=open&idle_hours=72").await, [1]);
+    assert!(
+        numbers(&rig, &sue, "status=open&started_within_hours=72")
+            .await
+            .is_empty()
+    );
+
+    let has_timer = async |name: &str, params: Value| {
+        let request = WatchRequest {
+            state: rig.state.clone(),
+            identity: authenticate_caller(&*rig.authority, &*rig.node, &sue)
+                .await
+                .unwrap()
+                .identity,
+            params: serde_json::from_value(params).unwrap(),
+        };
+        let watches = rig.state.extension::<Watches>();
+        let topic = *watches.topics().iter().find(|topic| topic.name == name).unwrap();
+        let mut source = (topic.open)(&request).await.unwrap();
+        let loaded = source.load(&request, Duration::ZERO).await.unwrap();
+        loaded
+            .reload_after
+            .is_some_and(|after| after <= Duration::from_secs(600))
+    };
+    let filter = json!({"status": "open", "idle_hours": "72"});
+    assert!(!has_timer("conversations", json!({"status": "open"})).await);
+    assert!(has_timer("conversations", filter.clone()).await);
+    assert!(!has_timer("views", json!({})).await);
+    rig.post("/v1/views", &sue, json!({"name": "Stale", "filter": filter}))
+        .await
+        .ok();
+    assert!(has_timer("views", json!({})).await);
 }
 
 #[tokio::test(start_paused = true)]

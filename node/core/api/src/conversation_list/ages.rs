@@ -1,0 +1,70 @@
+//! The filters that are relative to the present, such as "no activity for three days".
+//!
+//! The present moves in steps. All lists and counts with the same filter then have the same bounds, and share the matches
+//! that the replica maintains for them. A watch loads once per step.
+
+use std::time::Duration;
+
+use engine::query::SearchCriteria;
+use routing::ids::Millis;
+use runtime::clock::now_ms;
+
+use super::ConversationListParams;
+
+const STEP_MS: Millis = 600_000;
+const HOUR_MS: Millis = 3_600_000;
+
+/// Returns the start of the current step, in Unix milliseconds.
+pub(crate) fn present_ms() -> Millis {
+    now_ms() / STEP_MS * STEP_MS
+}
+
+/// Returns the time until the step after `present_ms`, plus up to `spread` so that watches do not all load at once.
+pub(crate) fn until_next_step(present_ms: Millis, spread: Duration) -> Duration {
+    Duration::from_millis((present_ms + STEP_MS).saturating_sub(now_ms())) + spread.mul_f32(rand::random())
+}
+
+impl ConversationListParams {
+    /// Returns whether the matches change with time alone.
+    pub(crate) fn has_ages(&self) -> bool {
+        self.started_within_hours.is_some() || self.closed_within_hours.is_some() || self.idle_hours.is_some()
+    }
+
+    /// Narrows the time bounds of `criteria` to the ages as of `present_ms`.
+    pub(super) fn apply_ages(&self, criteria: &mut SearchCriteria, present_ms: Millis) {
+        let ago = |hours: Option<u16>| hours.map(|hours| present_ms.saturating_sub(Millis::from(hours) * HOUR_MS));
+        criteria.started.from_ms = criteria.started.from_ms.max(ago(self.started_within_hours));
+        criteria.closed.from_ms = criteria.closed.from_ms.max(ago(self.closed_within_hours));
+        criteria.updated.until_ms = criteria.updated.until_ms.into_iter().chain(ago(self.idle_hours)).min();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ages_narrow_the_fixed_bounds() {
+        let params = ConversationListParams {
+            started_within_hours: Some(10),
+            closed_within_hours: Some(20),
+            idle_hours: Some(30),
+            ..ConversationListParams::default()
+        };
+        for (fixed, expected) in [(None, [90, 80, 70]), (Some(85), [90, 85, 70]), (Some(5), [90, 80, 5])] {
+            let (mut criteria, at_ms) = (SearchCriteria::default(), fixed.map(|hour: Millis| hour * HOUR_MS));
+            (
+                criteria.started.from_ms,
+                criteria.closed.from_ms,
+                criteria.updated.until_ms,
+            ) = (at_ms, at_ms, at_ms);
+            params.apply_ages(&mut criteria, 100 * HOUR_MS);
+            let bounds = [
+                criteria.started.from_ms,
+                criteria.closed.from_ms,
+                criteria.updated.until_ms,
+            ];
+            assert_eq!(bounds, expected.map(|hour: Millis| Some(hour * HOUR_MS)));
+        }
+    }
+}

@@ -1,7 +1,7 @@
 // Working through the conversation list.
 
 import type { Page } from "@playwright/test";
-import { CHROMIUM, checkScreen, DESKTOP, expect, PHONE, test } from "./support";
+import { CHROMIUM, checkScreen, DESKTOP, expect, importHistory, PHONE, test } from "./support";
 import { agentInbox } from "./support/inbox";
 
 test.use({ launchOptions: { executablePath: CHROMIUM } });
@@ -9,6 +9,12 @@ test.use({ launchOptions: { executablePath: CHROMIUM } });
 async function inBulk(page: Page, action: string) {
   await page.getByRole("toolbar", { name: "Bulk actions" }).getByRole("button", { name: "More" }).click();
   await page.getByRole("menuitem", { name: action, exact: true }).click();
+}
+
+/** Chooses each of `options` in turn in the Filter menu. */
+async function filterBy(page: Page, ...options: string[]) {
+  await page.getByRole("button", { name: "Filter", exact: true }).click();
+  for (const name of options) await page.getByRole("option", { name }).click();
 }
 
 test("an agent stars from a row, the header and in bulk, and merges a selection", async ({ workspace, mia, open }) => {
@@ -52,8 +58,7 @@ test("an agent marks all as read, and filters what they viewed by date", async (
   await expect(ui.rows).toHaveText([/Invoice/, /Opening hours/]);
 
   await sue.update(invoice.id, { status: "resolved" });
-  await ui.page.getByRole("button", { name: "Filter", exact: true }).click();
-  await ui.option("Date resolved").click();
+  await filterBy(ui.page, "Date resolved");
   await checkScreen(ui.page, "date-filter", { sizes: [DESKTOP] });
   await ui.page.getByRole("button", { name: "Today", exact: true }).click();
   await expect(ui.rows).toHaveText([/Invoice/]);
@@ -82,4 +87,147 @@ test("Drafts shows a draft whose conversation it cannot list", async ({ workspac
 test("Account says who can change an agent's name", async ({ mia, open }) => {
   const page = await open(mia, "/account", { account: true });
   await expect(page.getByText(/To change the name that colleagues see, ask .*Ada/)).toBeVisible();
+});
+
+test("an agent signs out their other devices", async ({ workspace, mia, newPage }) => {
+  const data = { ...(await workspace.createAccount(mia)), workspace: workspace.id };
+  const [page, other] = [await newPage({ baseURL: workspace.url }), await newPage({ baseURL: workspace.url })];
+  for (const { request } of [page, other])
+    await expect(await request.post("/v1/login/password", { data, headers: { origin: workspace.url } })).toBeOK();
+  await other.goto("/inbox/mine");
+  await expect(other.getByRole("heading", { name: "Mine" })).toBeVisible();
+  await page.goto("/account");
+  const button = page.getByRole("button", { name: "Sign out other devices" });
+  await button.click();
+  await expect(button).toBeHidden();
+  await other.reload();
+  await expect(other.getByRole("heading", { name: "Sign in" })).toBeVisible();
+  await page.reload();
+  await expect(page.getByText("This device", { exact: true })).toBeVisible();
+});
+
+test("an agent searches in Snoozed, unsnoozes in bulk, and finds what is pending", async ({ workspace, mia, open }) => {
+  const invoice = await workspace.email({ subject: "Invoice", text: "Where is my teapot?" });
+  const receipt = await workspace.email({ subject: "Receipt", text: "Any news?" });
+  const lid = await workspace.email({ subject: "Lid", text: "My teapot has none." });
+  for (const { id } of [invoice, receipt])
+    await mia.update(id, { status: "snoozed", snoozed_until_ms: Date.now() + 3_600_000 });
+  await mia.update(lid.id, { status: "pending" });
+  const ui = agentInbox(await open(mia, "/inbox/snoozed"));
+  await expect(ui.rows).toHaveCount(2);
+  await filterBy(ui.page, "Search in this view");
+  const box = ui.page.getByRole("searchbox", { name: "Search in this view" });
+  await box.fill("teapot");
+  await box.press("Enter");
+  await expect(ui.rows).toHaveText([/Invoice/]);
+  await ui.page.getByRole("button", { name: "Clear", exact: true }).click();
+  await expect(ui.rows).toHaveCount(2);
+
+  await ui.keys.press("Shift+X");
+  await inBulk(ui.page, "Unsnooze");
+  await expect(ui.page.getByText("Nothing is snoozed")).toBeVisible();
+  for (const { id } of [invoice, receipt]) expect((await mia.conversation(id)).status).toBe("open");
+  await ui.openView("Pending");
+  await expect(ui.rows).toHaveText([/Lid/]);
+});
+
+test("an agent works from the longest wait, moves on automatically, and finds their replies", async ({
+  workspace,
+  mia,
+  open,
+}) => {
+  const chat = await workspace.chat("Ann Lee", "Do you ship to Norway?");
+  await mia.accept(chat.id);
+  await mia.send(chat.id, "We do.");
+  for (const subject of ["Invoice", "Receipt", "Lid"]) await workspace.email({ subject, text: "Any news?" });
+  const ui = agentInbox(await open(mia, "/inbox/all"));
+  await ui.page.getByRole("button", { name: /^Sort/ }).click();
+  await ui.page.getByRole("menuitemradio", { name: "Longest waiting" }).click();
+  await expect(ui.rows).toHaveText([/Invoice/, /Receipt/, /Lid/, /Ann Lee/]);
+  await filterBy(ui.page, "Needs a reply");
+  await expect(ui.rows).toHaveText([/Invoice/, /Receipt/, /Lid/]);
+
+  await ui.page.getByRole("button", { name: "View options" }).click();
+  await checkScreen(ui.page, "view-options", { sizes: [DESKTOP] });
+  await ui.page.getByRole("menuitemcheckbox", { name: "Open the next conversation automatically" }).click();
+  await ui.select("Receipt");
+  for (const [done, next] of [
+    ["Receipt", "Lid"],
+    ["Lid", "Invoice"],
+  ] as const) {
+    await expect(ui.log).toContainText("Any news?");
+    await ui.keys.press("Escape");
+    await ui.keys.press("e");
+    await ui.submit("Resolve");
+    await expect(ui.pane).toContainText(next);
+    await expect(ui.rows.filter({ hasText: done })).toHaveCount(0);
+  }
+  await ui.openView("Sent");
+  await expect(ui.rows).toHaveText([/Ann Lee/]);
+});
+
+test("an agent saves a view with relative dates, and chooses its columns", async ({ workspace, mia, open }) => {
+  await importHistory(workspace, [
+    { name: "Nora Lind", text: "Hello", daysAgo: 1 },
+    { name: "Jonas Weber", text: "Hello", daysAgo: 5 },
+    { name: "Priya Raman", text: "Hello", daysAgo: 9 },
+  ]);
+  const ui = agentInbox(await open(mia, "/inbox/resolved"));
+  const button = (name: string) => ui.page.getByRole("button", { name, exact: true });
+  await filterBy(ui.page, "No activity for", "3 days");
+  await expect(ui.rows).toHaveText([/Jonas/, /Priya/]);
+  await filterBy(ui.page, "Date started");
+  await button("Last 7 days").click();
+  await button("Save view").click();
+  await ui.dialog.getByRole("textbox", { name: "Name" }).fill("Gone quiet");
+  await checkScreen(ui.page, "view-dates", { sizes: [PHONE, DESKTOP] });
+  await ui.submit("Save");
+  await expect(ui.page.getByRole("heading", { name: "Gone quiet" })).toBeVisible();
+  await expect(ui.rows).toHaveText([/Jonas/]);
+
+  await button("Show as a table").click();
+  await button("Columns").click();
+  for (const name of ["Number", "Priority"]) await ui.option(name).click();
+  await checkScreen(ui.page, "columns", { sizes: [DESKTOP] });
+  await ui.page.reload();
+  const headings = ui.page.getByRole("columnheader");
+  await expect(headings).toContainText(["Subject", "Number", "Customer"]);
+  await expect(headings.filter({ hasText: "Priority" })).toHaveCount(0);
+  await expect(ui.page.getByRole("cell", { name: /^#\d+$/ })).toBeVisible();
+});
+
+test("typed operators become chips, and a company is a filter", async ({ workspace, mia, sue, open }) => {
+  await sue.post("/v1/companies", { name: "Acme", domains: ["acme.example"] });
+  const attachments = [{ filename: "receipt.txt", content: "Paid" }];
+  const invoice = await workspace.email({ subject: "Invoice", text: "My teapot", attachments });
+  const lid = await workspace.email({ subject: "Lid", text: "My teapot" });
+  const order = await workspace.email({
+    name: "Otto Falk",
+    from: "otto@acme.example",
+    subject: "Order",
+    text: "My teapot",
+    attachments,
+  });
+  for (const { id } of [invoice, lid, order]) await mia.update(id, { add_tags: ["refund"] });
+  const ui = agentInbox(await open(mia, "/inbox/unassigned"));
+  await filterBy(ui.page, "Company", "Acme");
+  await expect(ui.rows).toHaveText([/Order/]);
+  await expect(ui.page.getByRole("button", { name: "Company: Acme" })).toBeVisible();
+
+  const box = ui.page.getByRole("searchbox", { name: "Search", exact: true });
+  await box.fill("from:paula teapot tag:refund is:open has:attachment");
+  await box.press("Enter");
+  const terms = ui.page.getByRole("searchbox", { name: "Search terms" });
+  await expect(terms).toHaveValue("teapot");
+  for (const name of ["Contact: Paula Marsh", "Tag: refund", "Status: Open", "Remove filter: Has an attachment"])
+    await expect(ui.page.getByRole("button", { name })).toBeVisible();
+  const hits = ui.page.getByRole("region", { name: "Conversations" }).getByRole("link");
+  await expect(hits).toHaveText([/Invoice/]);
+  await checkScreen(ui.page, "search-operators", { sizes: [PHONE, DESKTOP] });
+
+  await terms.fill("teapot assignee:ken");
+  await expect(ui.page.getByText("No conversations found")).toBeVisible();
+  await expect(terms).toHaveValue("teapot assignee:ken");
+  await terms.press("Enter");
+  await expect(ui.page.getByRole("button", { name: "Assignee: Ken Sato" })).toBeVisible();
 });

@@ -6,8 +6,20 @@ import { SignatureDialog } from "@/composer/email/lazy";
 import { api, unwrap, useAdministrators, useCan, useSession } from "@/data";
 import { t } from "@/i18n";
 import { Isolated } from "@/navigation/Isolated";
+import { usePreferences } from "@/navigation/preferences";
 import { PublicProfileCard } from "@/settings/people/PublicProfileCard";
-import { Avatar, Banner, Button, Card, ErrorState, LinkButton, PageHeader, SkeletonRows, usePageTitle } from "@/ui";
+import {
+  Avatar,
+  Banner,
+  Button,
+  Card,
+  ErrorState,
+  LinkButton,
+  PageHeader,
+  SkeletonRows,
+  Switch,
+  usePageTitle,
+} from "@/ui";
 import styles from "./AccountPage.module.css";
 import { PasskeysCard } from "./PasskeysCard";
 import { PasswordCard } from "./PasswordCard";
@@ -43,6 +55,7 @@ export function AccountPage() {
   const meetsCustomers = useCan("conversations:handle");
   const canRename = useCan("members:write");
   const names = useAdministrators();
+  const opensNext = usePreferences((preferences) => preferences.opensNext);
   const [isSigning, setSigning] = useState(false);
   usePageTitle(t("account.title"));
   return (
@@ -82,6 +95,15 @@ export function AccountPage() {
           description={t("account.notify.hint")}
           action={<LinkButton href="/account/notifications">{t("account.notify.change")}</LinkButton>}
         />
+        <Card title={t("inbox.title")}>
+          <Switch
+            isSelected={opensNext}
+            onChange={(isOn) => usePreferences.setState({ opensNext: isOn })}
+            description={t("inbox.opensNext.hint")}
+          >
+            {t("inbox.opensNext.label")}
+          </Switch>
+        </Card>
         <Card
           title={t("account.display")}
           description={t("account.displayHint", { zone: new Intl.DateTimeFormat().resolvedOptions().timeZone })}

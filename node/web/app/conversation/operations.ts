@@ -4,6 +4,7 @@ import { toast } from "@/ui";
 import { ensurePresence } from "./claim";
 import { confirmationOf } from "./describeChange";
 import { waitForSends } from "./drafts/pending";
+import { finished } from "./finished";
 import { inverseOfDetails } from "./inverse";
 import { pathOf } from "./queries";
 import { missingIn, withRequired } from "./required";
@@ -33,11 +34,14 @@ export async function applyUpdate(shown: Conversation, update: ConversationUpdat
   if (setsAside(update)) {
     const change = await (await import("./outbox/send")).sendUpdate(shown, update);
     warnOfDraft(shown);
+    if (change && change.after.phase !== "wrap_up") finished.emit(shown);
     return change;
   }
   // Taking a conversation back is a way to retry a failed reply.
   if (affectsReplies(update) && update.assignee !== getSession().agent) await waitForSends(shown);
-  return { before: getConversation(id) ?? shown, after: await updateConversation(id, update) };
+  const change = { before: getConversation(id) ?? shown, after: await updateConversation(id, update) };
+  if (update.spam) finished.emit(shown);
+  return change;
 }
 
 /** Applies an update, and shows `message` with an Undo button, which first calls `undoRest`. Throws an `ApiError`. */
@@ -82,6 +86,7 @@ export async function finishWrapUp(current: Conversation, disposition?: string):
     const request = { params: pathOf(current), body };
     await withRequired(current, () => unwrap(api.POST("/v1/conversations/{conversation}/wrap-up/finish", request)));
   }
+  finished.emit(current);
 }
 
 /** Joins a conversation as a supervisor, or changes the role. */

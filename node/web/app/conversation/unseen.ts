@@ -7,6 +7,7 @@ import { t } from "@/i18n";
 import { toast } from "@/ui";
 import { getDrafts, hasContent } from "./drafts/drafts";
 import { waitForSends } from "./drafts/pending";
+import { finished } from "./finished";
 import { withRequired } from "./required";
 import { isInbound, isOriginalEmail } from "./transcript/rows";
 
@@ -99,5 +100,6 @@ export async function setAside<T>(shown: Conversation, change: () => Promise<T>)
   const result = await withRequired(shown, change);
   void reopenIfUnseen(before, seen);
   warnOfDraft(shown);
+  if (getConversation(id)?.phase !== "wrap_up") finished.emit(shown);
   return result;
 }

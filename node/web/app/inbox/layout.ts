@@ -11,6 +11,8 @@ interface Layout {
   /** Whether the side panel is shown when the window has room for it. */
   showPanel: boolean;
   prefersTable: boolean;
+  /** The IDs of the table's columns after the subject, if the user has chosen them. */
+  columns?: string[];
   /** The widths in pixels of the panes that the user has resized. */
   widths: Partial<Record<Pane, number>>;
   /** The IDs of the views in the user's order, if they have changed it. */

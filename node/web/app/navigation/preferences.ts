@@ -10,6 +10,8 @@ interface Preferences {
   singleKeyShortcuts: boolean;
   /** Whether Enter sends a chat message or note. Otherwise it starts a new line, as in an email. */
   sendsOnEnter: boolean;
+  /** Whether the inbox opens the next conversation when the user is done with one. */
+  opensNext: boolean;
 }
 
 /** `public/theme.js` reads the theme from this key. */
@@ -17,7 +19,7 @@ const STORAGE_KEY = "kaiwa:appearance";
 
 /** The settings of this browser. Change them with `usePreferences.setState`. */
 export const usePreferences = create<Preferences>()(
-  persist((): Preferences => ({ theme: "system", singleKeyShortcuts: true, sendsOnEnter: true }), {
+  persist((): Preferences => ({ theme: "system", singleKeyShortcuts: true, sendsOnEnter: true, opensNext: false }), {
     name: STORAGE_KEY,
   }),
 );

@@ -1,11 +1,15 @@
+import { useQuery } from "@tanstack/react-query";
 import { useNavigate, useSearch } from "@tanstack/react-router";
 import { BookmarkPlus, Search } from "lucide-react";
 import { useEffect, useEffectEvent, useState } from "react";
 import { useCan } from "@/data";
 import { t } from "@/i18n";
 import { FilterChips } from "@/inbox/filters/FilterChips";
+import { useFacets } from "@/inbox/filters/facets";
 import { applyOverrides, isSavable, type Overrides } from "@/inbox/filters/filter";
+import { readOperators, senderIn } from "@/inbox/filters/operators";
 import { SortMenu } from "@/inbox/filters/SortMenu";
+import { senderQuery } from "@/inbox/filters/sender";
 import { ViewDialog } from "@/inbox/views/ViewDialog";
 import { Button, EmptyState, PageHeader, SearchField, usePageTitle } from "@/ui";
 import { ContactResults } from "./ContactResults";
@@ -15,7 +19,15 @@ import styles from "./SearchPage.module.css";
 
 const TYPING_PAUSE_MS = 300;
 
-function QueryField({ text, onSearch }: { text: string; onSearch: (text: string) => void }) {
+interface QueryFieldProps {
+  text: string;
+  onSearch: (text: string) => void;
+  /** The text without its operators. It replaces `text`, through `onFinish`, once the text is submitted. */
+  remaining?: string;
+  onFinish: () => void;
+}
+
+function QueryField({ text, remaining, onSearch, onFinish }: QueryFieldProps) {
   // What was typed but is not in the URL yet.
   const [typed, setTyped] = useState<string>();
   if (typed === text) setTyped(undefined);
@@ -25,6 +37,13 @@ function QueryField({ text, onSearch }: { text: string; onSearch: (text: string)
     const timer = setTimeout(() => search(typed), TYPING_PAUSE_MS);
     return () => clearTimeout(timer);
   }, [typed]);
+  // Operators apply at once, but must not leave the field while the user is still typing them.
+  const [unsubmitted, setUnsubmitted] = useState<string>();
+  const isEditing = typed !== undefined || unsubmitted === text;
+  const finish = useEffectEvent(onFinish);
+  useEffect(() => {
+    if (remaining !== text && !isEditing) finish();
+  }, [remaining, text, isEditing]);
   return (
     <SearchField
       size="lg"
@@ -32,8 +51,14 @@ function QueryField({ text, onSearch }: { text: string; onSearch: (text: string)
       aria-label={t("search.terms")}
       placeholder={t("search.termsPlaceholder")}
       value={typed ?? text}
-      onChange={setTyped}
-      onSubmit={onSearch}
+      onChange={(next) => {
+        setTyped(next);
+        setUnsubmitted(next);
+      }}
+      onSubmit={(next) => {
+        onSearch(next);
+        setUnsubmitted(undefined);
+      }}
     />
   );
 }
@@ -44,9 +69,12 @@ export function SearchPage() {
   const change = (changed: Overrides) =>
     navigate({ to: "/search", search: applyOverrides({}, { ...params, ...changed }), replace: true });
   const { text = "", ...conditions } = params;
-  const filter = toFilter(params);
-  const hasQuery = Object.keys(filter).length > 0;
   const canReadContacts = useCan("contacts:read");
+  const sender = senderIn(text);
+  const lookup = useQuery({ ...senderQuery(sender ?? ""), enabled: Boolean(sender) && canReadContacts });
+  const operators = readOperators(text, conditions, useFacets(), canReadContacts ? lookup.data : null);
+  const filter = toFilter({ ...conditions, ...operators });
+  const hasQuery = Object.keys(filter).length > 0;
   const [isSaving, setSaving] = useState(false);
   usePageTitle(t("common.search"));
   return (
@@ -61,9 +89,14 @@ export function SearchPage() {
       <div className={styles.scroller}>
         <div className={styles.page}>
           <div className={styles.section}>
-            <QueryField text={text} onSearch={(next) => change({ text: next })} />
+            <QueryField
+              text={text}
+              remaining={operators.text}
+              onSearch={(next) => change({ text: next })}
+              onFinish={() => change(operators)}
+            />
             <div className={styles.filters}>
-              <FilterChips showUnset showDates filter={conditions} onChange={change} />
+              <FilterChips showUnset filter={conditions} onChange={change} />
             </div>
           </div>
           {filter.text && canReadContacts && <ContactResults text={filter.text} />}

@@ -1,14 +1,16 @@
 import { ChevronDown, X } from "lucide-react";
 import { type ReactNode, useState } from "react";
 import { Button } from "react-aria-components";
+import { useCan } from "@/data";
 import { t } from "@/i18n";
 import { DialogTrigger, Picker, Popover } from "@/ui";
 import { ConditionsDialog, ConditionsLabel } from "./conditions";
 import { DateRangeForm, describeRange } from "./DateRangeForm";
 import { DATE_FIELDS, type DateField, readRange, writeRange } from "./dates";
 import styles from "./Filters.module.css";
-import { type Facet, selectedValues, useFacets, valueLabel } from "./facets";
+import { type Facet, FLAGS, selectedValues, useFacets, valueLabel } from "./facets";
 import { type Overrides, toggleInList } from "./filter";
+import { RECORDS, type RecordKey, RecordList, useRecordName } from "./records";
 
 /** The frame of one condition. It is highlighted and removable while `isSet`. */
 function Chip({
@@ -60,11 +62,13 @@ function FacetChip({ facet, value, onChange }: { facet: Facet; value?: string; o
   );
 }
 
-function DateChip({ field, filter, onChange }: { field: DateField } & Pick<FilterChipsProps, "filter" | "onChange">) {
+function DateChip({ field, filter, onChange, isForView }: { field: DateField } & FilterChipsProps) {
   const [isOpen, setOpen] = useState(false);
   const label = t(`inbox.filter.date.${field}`);
   const range = readRange(filter, field);
   const value = describeRange(range);
+  // Only resolved conversations have that date.
+  const status = field === "closed" && filter.status?.includes("resolved") === false ? { status: "resolved" } : {};
   return (
     <Chip label={label} isSet={Boolean(value)} onRemove={() => onChange(writeRange(field, { from: "", to: "" }))}>
       <DialogTrigger isOpen={isOpen} onOpenChange={setOpen}>
@@ -72,9 +76,33 @@ function DateChip({ field, filter, onChange }: { field: DateField } & Pick<Filte
         <Popover label={label} className={styles.menu}>
           <DateRangeForm
             range={range}
+            isForView={isForView}
             onChange={(next) => {
               setOpen(false);
-              onChange(writeRange(field, next));
+              onChange({ ...status, ...writeRange(field, next) });
+            }}
+          />
+        </Popover>
+      </DialogTrigger>
+    </Chip>
+  );
+}
+
+function RecordChip({ kind, value, onChange }: { kind: RecordKey; value?: string; onChange: (id: string) => void }) {
+  const [isOpen, setOpen] = useState(false);
+  const label = t(`inbox.filter.${kind}`);
+  const name = useRecordName(kind, value);
+  return (
+    <Chip label={label} isSet={Boolean(value)} onRemove={() => onChange("")}>
+      <DialogTrigger isOpen={isOpen} onOpenChange={setOpen}>
+        <ChipButton label={label} value={name} />
+        <Popover label={label} className={styles.menu}>
+          <RecordList
+            kind={kind}
+            value={value}
+            onSelect={(id) => {
+              setOpen(false);
+              onChange(id);
             }}
           />
         </Popover>
@@ -99,34 +127,33 @@ function ConditionsChip({ json, onChange }: { json?: string; onChange: (json: st
 /** Conditions without a choice of values, which can only be removed. */
 const FIXED_KEYS = [
   "text",
-  "unread",
+  ...FLAGS.map(({ key }) => key),
   "mentioned",
   "following",
   "starred",
   "spam",
   "quarantine",
   "sla_at_risk",
-  "customer",
-  "company",
 ] as const;
 
 interface FilterChipsProps {
   filter: Overrides;
   /** Receives only the changed condition. An empty string removes it. */
   onChange: (change: Overrides) => void;
-  /** Also offers the facets that have no value. */
+  /** Also offers the conditions that have no value. */
   showUnset?: boolean;
-  /** Also offers the dates that have no value. */
-  showDates?: boolean;
+  /** Offers only the dates that a view can keep. */
+  isForView?: boolean;
 }
 
 /** The conditions of a filter, each of which can be edited in place. */
-export function FilterChips({ filter, onChange, showUnset, showDates }: FilterChipsProps) {
+export function FilterChips({ filter, onChange, showUnset, isForView }: FilterChipsProps) {
+  const readsContacts = useCan("contacts:read");
   const facets = useFacets().filter(({ key, items }) => filter[key] || (showUnset && items.length > 0));
   return (
     <div className={styles.chips}>
-      {DATE_FIELDS.filter((field) => showDates || describeRange(readRange(filter, field))).map((field) => (
-        <DateChip key={field} field={field} filter={filter} onChange={onChange} />
+      {DATE_FIELDS.filter((field) => showUnset || describeRange(readRange(filter, field))).map((field) => (
+        <DateChip key={field} field={field} filter={filter} onChange={onChange} isForView={isForView} />
       ))}
       {FIXED_KEYS.filter((key) => filter[key]).map((key) => {
         const label = t(`inbox.filter.${key}`, { value: filter[key] });
@@ -138,13 +165,13 @@ export function FilterChips({ filter, onChange, showUnset, showDates }: FilterCh
           </Chip>
         );
       })}
-      {showUnset && !filter.unread && (
-        <span className={styles.chip}>
-          <Button className={styles.label} onPress={() => onChange({ unread: "true" })}>
-            {t("inbox.filter.unread")}
+      {FLAGS.filter(({ key }) => showUnset && !filter[key]).map(({ key, value }) => (
+        <span key={key} className={styles.chip}>
+          <Button className={styles.label} onPress={() => onChange({ [key]: value })}>
+            {t(`inbox.filter.${key}`)}
           </Button>
         </span>
-      )}
+      ))}
       {facets.map((facet) => (
         <FacetChip
           key={facet.key}
@@ -152,6 +179,9 @@ export function FilterChips({ filter, onChange, showUnset, showDates }: FilterCh
           value={filter[facet.key]}
           onChange={(value) => onChange({ [facet.key]: value })}
         />
+      ))}
+      {RECORDS.filter(({ key }) => filter[key] || (showUnset && readsContacts)).map(({ key }) => (
+        <RecordChip key={key} kind={key} value={filter[key]} onChange={(id) => onChange({ [key]: id })} />
       ))}
       {(showUnset || filter.conditions) && (
         <ConditionsChip json={filter.conditions} onChange={(conditions) => onChange({ conditions })} />

@@ -1,4 +1,4 @@
-import { ListFilter, MessageSquareDot } from "lucide-react";
+import { Hourglass, ListFilter, MessageSquareDot } from "lucide-react";
 import { useEffect, useState } from "react";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
@@ -40,6 +40,15 @@ export function FilterMenu({ filter, viewConditions, onChange }: FilterMenuProps
       icon: MessageSquareDot,
       shortcut: "shift+u",
       run: () => onChange({ unread: filter.unread ? "" : "true" }),
+    },
+    {
+      id: "inbox.needsReply",
+      label: t("inbox.command.needsReply"),
+      keywords: t("inbox.keywords.needsReply"),
+      group: t("inbox.title"),
+      icon: Hourglass,
+      searchOnly: true,
+      run: () => onChange({ needs_reply: "true" }),
     },
   ]);
   return (

@@ -7,6 +7,7 @@ const SORTS = [
   { id: "relevance", sort: "relevance", order: "" },
   { id: "activity", sort: "activity", order: "" },
   { id: "idle", sort: "activity", order: "asc" },
+  { id: "waiting", sort: "waiting", order: "" },
   { id: "updated", sort: "updated", order: "" },
   { id: "newest", sort: "started", order: "" },
   { id: "oldest", sort: "started", order: "asc" },

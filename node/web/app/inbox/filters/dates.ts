@@ -8,6 +8,8 @@ export type DateField = (typeof DATE_FIELDS)[number];
 export interface DateRange {
   from: string;
   to: string;
+  /** The length of a period that ends now. Unlike days, it moves with time, so a view can keep it. */
+  hours?: string;
 }
 
 /** Returns local midnight of a `YYYY-MM-DD` day plus `offset` days, or `undefined` if the day is invalid. */
@@ -27,9 +29,11 @@ export function dayOf(time: number): string {
 export const readRange = (filter: Overrides, field: DateField): DateRange => ({
   from: dayOf(Number(filter[`${field}_from_ms`] || Number.NaN)),
   to: dayOf(Number(filter[`${field}_until_ms`] || Number.NaN) - 1),
+  hours: filter[`${field}_within_hours`] || undefined,
 });
 
-export const writeRange = (field: DateField, { from, to }: DateRange): Overrides => ({
+export const writeRange = (field: DateField, { from, to, hours = "" }: DateRange): Overrides => ({
   [`${field}_from_ms`]: String(startOfDay(from) ?? ""),
   [`${field}_until_ms`]: String(startOfDay(to, 1) ?? ""),
+  [`${field}_within_hours`]: hours,
 });

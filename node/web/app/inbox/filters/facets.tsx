@@ -1,10 +1,15 @@
 import {
   CircleDot,
+  Clock,
   Flag,
+  Hourglass,
   Layers,
   ListChecks,
   type LucideIcon,
+  MessageSquareDot,
   MessagesSquare,
+  Paperclip,
+  Reply,
   Tag,
   UserRound,
   UsersRound,
@@ -24,6 +29,19 @@ export interface Facet {
   /** Whether the parameter takes a comma-separated list. */
   multiple?: boolean;
 }
+
+/** The conditions that are either on or off, each with the value that turns it on. */
+export const FLAGS = [
+  { key: "unread", value: "true", icon: MessageSquareDot },
+  { key: "needs_reply", value: "true", icon: Hourglass },
+  { key: "replied", value: "me", icon: Reply },
+  { key: "attachment", value: "true", icon: Paperclip },
+] as const;
+
+const IDLE_HOURS = [1, 4, 24, 48, 72, 168, 336, 720];
+
+const describeHours = (count: number) =>
+  count > 24 && count % 24 === 0 ? t("inbox.filter.days", { count: count / 24 }) : t("inbox.filter.hours", { count });
 
 /** Returns the facets of the workspace. One that the workspace does not use has no items. */
 export function useFacets(): Facet[] {
@@ -89,6 +107,12 @@ export function useFacets(): Facet[] {
             })),
       ),
     },
+    {
+      key: "idle_hours",
+      label: t("inbox.filter.idle"),
+      icon: Clock,
+      items: IDLE_HOURS.map((hours) => ({ id: String(hours), label: describeHours(hours) })),
+    },
   ];
 }
 
@@ -99,6 +123,7 @@ export function selectedValues(facet: Facet, value: string | undefined): string[
 
 /** Returns the display text of a facet's value. The ID of a deleted agent or queue is not shown. */
 export function valueLabel(facet: Facet, value: string): string {
+  if (facet.key === "idle_hours") return describeHours(Number(value));
   const isId = facet.key === "assignee" || facet.key === "queue";
   return selectedValues(facet, value)
     .map((id) => facet.items.find((item) => item.id === id)?.label ?? (isId ? t("common.unknown") : id))

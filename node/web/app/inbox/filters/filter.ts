@@ -12,6 +12,9 @@ const FILTER_KEYS = [
   "priority_min",
   "field",
   "unread",
+  "needs_reply",
+  "replied",
+  "attachment",
   "mentioned",
   "following",
   "starred",
@@ -25,6 +28,9 @@ const FILTER_KEYS = [
   "started_until_ms",
   "closed_from_ms",
   "closed_until_ms",
+  "started_within_hours",
+  "closed_within_hours",
+  "idle_hours",
   "sort",
   "order",
 ] as const;
@@ -57,7 +63,7 @@ export function diffFilter(base: Filter, filter: Filter): Overrides {
   );
 }
 
-/** Returns whether a filter can be saved. A view follows current work, so it has no fixed conversations or dates. */
+/** Returns whether a filter can be saved. A view follows current work, so it has no fixed conversations or days. */
 export const isSavable = (filter: Filter) =>
   !Object.keys(filter).some((key) => key === "ids" || key === "number" || key.endsWith("_ms"));
 

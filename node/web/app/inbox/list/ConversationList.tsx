@@ -3,10 +3,12 @@ import { useNavigate } from "@tanstack/react-router";
 import { defaultRangeExtractor, useVirtualizer } from "@tanstack/react-virtual";
 import { type KeyboardEvent, Suspense, useCallback, useEffect, useEffectEvent, useRef } from "react";
 import { focusComposer } from "@/conversation/drafts/focus";
+import { finished } from "@/conversation/finished";
 import { referenceOf } from "@/data";
 import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import { lazyPage } from "@/navigation/lazyPage";
+import { usePreferences } from "@/navigation/preferences";
 import { allRows, ErrorBoundary, PrintNote, SkeletonRows, usePrintJob } from "@/ui";
 import type { Selection } from "../bulk/useSelection";
 import type { Filter, Overrides } from "../filters/filter";
@@ -111,6 +113,12 @@ export function ConversationList({
     open(row);
     if (following) preload(following.conversation, PRELOAD_DELAY_MS);
   }
+  const moveOn = useEffectEvent((done: Conversation) => {
+    // The user may have moved on already, or be working in a pinned conversation.
+    if (!usePreferences.getState().opensNext || referenceOf(done) !== current) return;
+    step(index > 0 && index === rows.length - 1 ? -1 : 1);
+  });
+  useEffect(() => finished.subscribe((done) => moveOn(done)), []);
   function onKeyDown(event: KeyboardEvent) {
     if (event.altKey || (event.key !== "ArrowDown" && event.key !== "ArrowUp")) return;
     event.preventDefault();
@@ -171,7 +179,12 @@ export function ConversationList({
   const onHover = (row: Conversation) => preload(row.conversation, PRELOAD_DELAY_MS);
 
   return (
-    <div ref={scroller} className={styles.scroller} data-selecting={selection?.selected.size ? "" : undefined}>
+    <div
+      ref={scroller}
+      className={styles.scroller}
+      data-table={isTable || undefined}
+      data-selecting={selection?.selected.size ? "" : undefined}
+    >
       {isTable ? (
         <Suspense fallback={<SkeletonRows count={8} />}>
           <ConversationTable

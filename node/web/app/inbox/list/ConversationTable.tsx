@@ -2,39 +2,15 @@ import type { Conversation } from "@kaiwa/sdk";
 import type { VirtualItem } from "@tanstack/react-virtual";
 import clsx from "clsx";
 import { ArrowDown, ArrowUp } from "lucide-react";
-import { type KeyboardEventHandler, memo } from "react";
-import { mostUrgentTarget, SlaCountdown } from "@/conversation/SlaCountdown";
-import { customerName, useNames } from "@/data";
+import { type CSSProperties, type KeyboardEventHandler, memo } from "react";
+import { useNames } from "@/data";
 import { shownChannel } from "@/data/callMarker";
-import { type MessageKey, t } from "@/i18n";
-import {
-  Avatar,
-  ChannelIcon,
-  channelLabel,
-  ErrorBoundary,
-  Identifier,
-  PriorityIcon,
-  priorityLabel,
-  priorityLevel,
-  RelativeTime,
-  statusLabel,
-} from "@/ui";
+import { t } from "@/i18n";
+import { ChannelIcon, channelLabel, ErrorBoundary } from "@/ui";
 import type { Filter, Overrides } from "../filters/filter";
-import { activeAt, Preview, type RowProps, StarToggle, State, Tags, UnreadToggle, useRow } from "./rowParts";
+import { type Column, useColumns } from "./columns";
+import { Preview, type RowProps, StarToggle, Tags, UnreadToggle, useRow } from "./rowParts";
 import styles from "./Table.module.css";
-
-/** The columns after the checkbox. `sort` is the server's sort key, and `order` the direction of the first click. */
-const COLUMNS: { id: string; label: MessageKey; sort?: string; order?: "asc" }[] = [
-  { id: "subject", label: "inbox.table.subject" },
-  { id: "customer", label: "inbox.table.customer" },
-  { id: "status", label: "inbox.filter.status" },
-  { id: "assignee", label: "inbox.filter.assignee" },
-  { id: "queue", label: "inbox.filter.queue" },
-  { id: "priority", label: "inbox.filter.priority", sort: "priority" },
-  { id: "sla", label: "inbox.table.sla", sort: "sla_due", order: "asc" },
-  { id: "started", label: "inbox.table.started", sort: "started" },
-  { id: "updated", label: "inbox.table.activity", sort: "activity" },
-];
 
 /** A new order is a new table, whose header takes the focus over from the old one's. */
 let isSorting = false;
@@ -44,16 +20,14 @@ function restoreFocus(button: HTMLElement | null) {
   isSorting = false;
 }
 
-const Cells = memo(function Cells(props: RowProps) {
+const Cells = memo(function Cells({ columns, ...props }: RowProps & { columns: Column[] }) {
   const { conversation } = props;
-  const { subject, queue, priority, started_at_ms } = conversation;
+  const { subject } = conversation;
   const channel = shownChannel(conversation);
   const { isUnread, link, checkbox } = useRow(props);
-  const { queueName, assigneeName } = useNames();
-  const assignee = assigneeName(conversation);
-  const target = mostUrgentTarget(conversation);
+  const names = useNames();
   // The link is the keyboard's way to open a row. The pointer can use any cell.
-  const cell = (id: string) => ({ "data-column": id, onClick: link.onClick });
+  const cellProps = (id: string) => ({ "data-column": id, onClick: link.onClick });
   return (
     <>
       <td data-column="select" className={clsx(isUnread && styles.unread)}>
@@ -83,37 +57,14 @@ const Cells = memo(function Cells(props: RowProps) {
         </a>
         <StarToggle conversation={conversation} className={styles.atEnd} />
       </td>
-      <td {...cell("customer")}>
-        <Identifier>{customerName(conversation)}</Identifier>
-      </td>
-      <td {...cell("status")}>
-        <State conversation={conversation} fallback={statusLabel("open")} />
-      </td>
-      <td {...cell("assignee")}>
-        {assignee && (
-          <span className={styles.inline}>
-            <Avatar name={assignee} size="xs" kind={conversation.with_bot ? "bot" : "person"} />
-            <span className="truncate">{assignee}</span>
-          </span>
-        )}
-      </td>
-      <td {...cell("queue")}>{queue && queueName(queue)}</td>
-      <td {...cell("priority")}>
-        {priority != null && (
-          <span className={styles.inline}>
-            {priorityLevel(priority) !== "normal" && <PriorityIcon priority={priority} size={14} />}
-            {priorityLabel(priority)}
-          </span>
-        )}
-      </td>
-      <td {...cell("sla")}>{target && <SlaCountdown target={target} />}</td>
-      <td {...cell("started")}>
-        <RelativeTime compact at={started_at_ms} />
-      </td>
-      <td {...cell("updated")}>
-        <RelativeTime compact at={activeAt(conversation)} />
-        <UnreadToggle conversation={conversation} isUnread={isUnread} className={styles.atEnd} />
-      </td>
+      {columns.map(({ id, cell }, index) => (
+        <td key={id} {...cellProps(id)}>
+          {cell(conversation, names)}
+          {index === columns.length - 1 && (
+            <UnreadToggle conversation={conversation} isUnread={isUnread} className={styles.atEnd} />
+          )}
+        </td>
+      ))}
     </>
   );
 });
@@ -143,6 +94,7 @@ export function ConversationTable({
   onHover,
   onKeyDown,
 }: ConversationTableProps) {
+  const { shown: columns, isChosen } = useColumns();
   const isAscending = filter.order === "asc";
   const Arrow = isAscending ? ArrowUp : ArrowDown;
   const spacer = (size: number) =>
@@ -152,11 +104,20 @@ export function ConversationTable({
       </tbody>
     );
   return (
-    <table aria-label={t("inbox.list.label")} aria-rowcount={hasMore ? -1 : rows.length + 1} className={styles.table}>
+    <table
+      aria-label={t("inbox.list.label")}
+      aria-rowcount={hasMore ? -1 : rows.length + 1}
+      className={styles.table}
+      data-chosen={isChosen || undefined}
+      style={{ "--columns": columns.length } as CSSProperties}
+    >
       <thead>
         <tr aria-rowindex={1}>
           <td data-column="select" />
-          {COLUMNS.map(({ id, label, sort, order = "" }) => {
+          <th scope="col" data-column="subject">
+            {t("inbox.table.subject")}
+          </th>
+          {columns.map(({ id, label, sort, order = "" }) => {
             const isSorted = sort === (filter.sort ?? "started");
             const reversed = isAscending ? "" : "asc";
             return (
@@ -175,11 +136,11 @@ export function ConversationTable({
                       onSort({ sort, order: isSorted ? reversed : order });
                     }}
                   >
-                    {t(label)}
+                    {label}
                     <Arrow size={12} />
                   </button>
                 ) : (
-                  t(label)
+                  label
                 )}
               </th>
             );
@@ -201,9 +162,9 @@ export function ConversationTable({
               >
                 <ErrorBoundary
                   resetKey={row}
-                  fallback={<td colSpan={COLUMNS.length + 1}>{t("inbox.conversationError")}</td>}
+                  fallback={<td colSpan={columns.length + 2}>{t("inbox.conversationError")}</td>}
                 >
-                  <Cells {...rowProps(row)} />
+                  <Cells {...rowProps(row)} columns={columns} />
                 </ErrorBoundary>
               </tr>
             )

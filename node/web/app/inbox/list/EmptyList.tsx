@@ -109,7 +109,8 @@ function Reason({ view, onReset }: EmptyListProps) {
   const { inbox, all_queues } = useSession();
   const reads = useCan("conversations:read");
   const seesNoQueue = !reads && inbox?.queues.length === 0 && !inbox.shared_queues?.length;
-  if (seesNoQueue && !["mentions", "following", "starred", "drafts", "recent"].includes(view.id)) return <NoQueue />;
+  if (seesNoQueue && !["mentions", "following", "starred", "drafts", "recent", "sent"].includes(view.id))
+    return <NoQueue />;
   if (onReset)
     return (
       <EmptyState

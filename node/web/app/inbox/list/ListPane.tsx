@@ -28,6 +28,7 @@ const MergeDialog = lazyPage(() => import("../bulk/MergeDialog"), "MergeDialog")
 const UnlistedDrafts = lazyPage(() => import("./UnlistedDrafts"), "UnlistedDrafts");
 const MessageDialog = lazyPage(() => import("../bulk/MessageDialog"), "MessageDialog");
 const SelectionSummary = lazyPage(() => import("../bulk/SelectionSummary"), "SelectionSummary");
+const ColumnPicker = lazyPage(() => import("./columns"), "ColumnPicker");
 const EmptyList = lazyPage(() => import("./EmptyList"), "EmptyList");
 const FilterChips = lazyPage(() => import("../filters/FilterChips"), "FilterChips");
 
@@ -153,6 +154,7 @@ export function ListPane({ view, overrides, current, onOverridesChange, onEditVi
           <>
             <FilterMenu filter={conditions} viewConditions={filter.conditions} onChange={filterBy} />
             <span className={styles.spacer} />
+            <Suspense>{isTable && <ColumnPicker />}</Suspense>
             {!ownOrder && <SortMenu filter={filter} onChange={sortBy} />}
           </>
         )}

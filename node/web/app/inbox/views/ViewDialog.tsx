@@ -54,7 +54,12 @@ export function ViewDialog({ draft, onClose }: { draft: ViewDraft; onClose: () =
         maxLength={64}
         autoFocus
       />
-      <FilterChips showUnset filter={filter} onChange={(change) => setFilter(applyOverrides(filter, change))} />
+      <FilterChips
+        showUnset
+        isForView
+        filter={filter}
+        onChange={(change) => setFilter(applyOverrides(filter, change))}
+      />
       {canShare && (
         <Checkbox isSelected={shared} onChange={setShared} description={t("inbox.views.shareHint")}>
           {t("inbox.views.share")}

@@ -1,4 +1,4 @@
-import { ArrowUpDown, BookmarkPlus, Download, Ellipsis, MailOpen, Pencil, Trash2 } from "lucide-react";
+import { ArrowUpDown, BookmarkPlus, Download, Ellipsis, MailOpen, Pencil, SkipForward, Trash2 } from "lucide-react";
 import { useState } from "react";
 import { attempt } from "@/conversation/operations";
 import { useCan } from "@/data";
@@ -6,7 +6,8 @@ import { t } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
 import { Isolated } from "@/navigation/Isolated";
 import { lazyPage } from "@/navigation/lazyPage";
-import { ConfirmDialog, IconButton, Menu, MenuItem, MenuTrigger, toast } from "@/ui";
+import { usePreferences } from "@/navigation/preferences";
+import { ConfirmDialog, IconButton, Menu, MenuItem, MenuSection, MenuTrigger, toast } from "@/ui";
 import { type Filter, isSavable } from "../filters/filter";
 import { useOpenView } from "../location";
 import { deleteView, saveView, type View, viewName } from "./queries";
@@ -27,6 +28,11 @@ export function ViewMenu({ view, filter, onEdit }: { view: View; filter: Filter;
   const canExport = useCan("data:export");
   const download = async () => (await import("./exportView")).exportView(viewName(view), filter);
   const readAll = () => attempt(async () => (await import("./markAllRead")).markAllRead(filter));
+  const opensNext = usePreferences((preferences) => preferences.opensNext);
+  function toggleNext() {
+    usePreferences.setState({ opensNext: !opensNext });
+    toast(t(opensNext ? "inbox.opensNext.isOff" : "inbox.opensNext.isOn"));
+  }
   const shared = { group: t("inbox.title"), searchOnly: true };
   useCommands([
     { ...shared, id: "inbox.readAll", label: t("inbox.views.readAll"), icon: MailOpen, run: readAll },
@@ -36,6 +42,14 @@ export function ViewMenu({ view, filter, onEdit }: { view: View; filter: Filter;
       label: t("inbox.views.reorder"),
       icon: ArrowUpDown,
       run: () => setReordering(true),
+    },
+    {
+      ...shared,
+      id: "inbox.opensNext",
+      label: t(opensNext ? "inbox.opensNext.stop" : "inbox.opensNext.label"),
+      keywords: t("inbox.keywords.opensNext"),
+      icon: SkipForward,
+      run: toggleNext,
     },
   ]);
   return (
@@ -59,6 +73,11 @@ export function ViewMenu({ view, filter, onEdit }: { view: View; filter: Filter;
           <MenuItem icon={ArrowUpDown} onAction={() => setReordering(true)}>
             {t("inbox.views.reorder")}
           </MenuItem>
+          <MenuSection selectionMode="multiple" selectedKeys={opensNext ? ["next"] : []} shouldCloseOnSelect>
+            <MenuItem id="next" icon={SkipForward} onAction={toggleNext}>
+              {t("inbox.opensNext.label")}
+            </MenuItem>
+          </MenuSection>
           {canExport && (
             <MenuItem icon={Download} onAction={() => attempt(download)}>
               {t("inbox.views.export")}

@@ -103,6 +103,7 @@ const ADDED: &[(&str, &str)] = &[
         "only a transaction or a revision writes it",
     ),
     ("routing::FeedItem.Feature", "only a transaction writes it"),
+    ("routing::FieldChange.Deleted", "`TRASH_SINCE`"),
     ("routing::Reader.inbox", "`CORRECTIONS_SINCE`"),
     ("routing::Rejection.LastOwner", "`LAST_OWNER_SINCE`"),
     ("routing::SlaMetric.periodic_update", "`SlaPolicy::since`"),

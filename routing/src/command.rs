@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 use crate::conversation::channels::{ChannelAddress, DeliveryStatus, ProviderId, SentMessage};
 use crate::conversation::features::PushChange;
 use crate::conversation::files::{Blob, FileRole, SmallFile, StoredFile};
-use crate::helpdesk::{Editor, Update};
+use crate::helpdesk::{Editor, TRASH_SINCE, Update};
 use crate::ids::{
     AgentId, CalendarId, Channel, ConversationId, CustomerId, Epoch, FileId, Millis, QueueId, Seq, SkillName, TenantId,
 };
@@ -1186,6 +1186,7 @@ impl Command {
             } => CORRECTIONS_SINCE,
             Self::Automation(command) => command.since(),
             Self::Ticket(_) => TICKETS_SINCE,
+            Self::UpdateConversation { update, .. } if update.deleted() == Some(true) => TRASH_SINCE,
             Self::Privacy(_) => APPEARANCES_SINCE,
             Self::Redact(redaction) => match redaction.kind {
                 RedactedKind::Undelivered { .. } | RedactedKind::ExternalParticipant { .. } => APPEARANCES_SINCE,

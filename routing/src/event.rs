@@ -1079,6 +1079,11 @@ impl ConversationView {
         self.attributes.contains_key(crate::conversation::channels::INTERNAL)
     }
 
+    /// Returns whether staff have [deleted](crate::helpdesk::IN_TRASH) the conversation.
+    pub fn is_deleted(&self) -> bool {
+        self.spam && self.attributes.contains_key(crate::helpdesk::IN_TRASH)
+    }
+
     /// Returns the conversation's subject, if it has one.
     pub fn subject(&self) -> Option<&str> {
         match self.attributes.get(crate::conversation::channels::SUBJECT) {

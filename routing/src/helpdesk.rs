@@ -19,6 +19,13 @@ use crate::payload::{Principal, Value};
 /// The log version from which a conversation keeps the time of its latest note, and of a message by anyone.
 pub const ACTIVITY_SINCE: u16 = 2;
 
+/// The log version from which staff can delete a conversation.
+pub const TRASH_SINCE: u16 = 2;
+
+/// The attribute of a conversation that staff have deleted. An [`Update`] sets it together with `spam`, so that
+/// everything that leaves out spam leaves it out too. Unlike spam, it is reopened by the customer's next message.
+pub const IN_TRASH: &str = "staff.in_trash";
+
 /// The name prefix of the attributes that store a conversation's custom fields.
 pub const FIELD_ATTRIBUTES: &str = "staff.field.";
 
@@ -103,6 +110,13 @@ pub struct Update {
     pub disposition: Option<String>,
 }
 
+impl Update {
+    /// Returns whether the update [deletes](IN_TRASH) or restores the conversation, if it does either.
+    pub fn deleted(&self) -> Option<bool> {
+        self.attributes.get(IN_TRASH).map(Option::is_some)
+    }
+}
+
 /// A change that is recorded in the transcript for staff.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FieldChange {
@@ -118,6 +132,8 @@ pub enum FieldChange {
     Assignee(Option<AgentId>),
     /// The end of a new snooze in Unix milliseconds, or `None` if the conversation woke.
     SnoozedUntil(Option<Millis>),
+    /// Whether the conversation is now [deleted](IN_TRASH).
+    Deleted(bool),
 }
 
 /// The side of a merge on which the other conversation is.

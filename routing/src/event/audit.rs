@@ -176,7 +176,7 @@ pub(crate) fn membership_changes(
 
 /// Describes the parts of an update that affect routing or access. Routine changes, such as tags, are not audited.
 fn updated(conversation: ConversationId, update: &Update) -> Option<AuditAction<'static>> {
-    let fields: [(_, Option<Value>); 5] = [
+    let fields: [(_, Option<Value>); 6] = [
         (
             "assignee",
             update.assignee.map(|agent| agent.map(|id| id.to_string()).into()),
@@ -185,6 +185,7 @@ fn updated(conversation: ConversationId, update: &Update) -> Option<AuditAction<
         ("queue", update.queue.map(|id| id.to_string().into())),
         ("priority", update.priority.map(Value::from)),
         ("spam", update.spam.map(Value::from)),
+        ("deleted", update.deleted().map(Value::from)),
     ];
     let mut action = AuditAction::new("update_conversation").to("conversation", conversation);
     (action.to).extend(fields.into_iter().filter_map(|(name, value)| Some((name, value?))));

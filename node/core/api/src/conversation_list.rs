@@ -108,6 +108,8 @@ pub struct ConversationListParams {
     pub ids: Option<String>,
     /// Whether to return spam instead of other conversations. Defaults to `false`, except that `number` finds both.
     pub spam: Option<bool>,
+    /// Whether to return the conversations in the trash instead of the others. It has the same default as `spam`.
+    pub deleted: Option<bool>,
     /// Whether to return quarantined email instead of other conversations. It has the same default as `spam`.
     pub quarantine: Option<bool>,
     /// Whether a running SLA clock has passed its warning threshold or its deadline.
@@ -365,13 +367,15 @@ impl ConversationListParams {
             return Err(bad_parameter(format!("`tag` can list at most {TAGS_MAX} tags")));
         }
         let bounds = |from_ms, until_ms| TimeBounds { from_ms, until_ms };
+        // A deleted conversation is stored as a kind of spam.
+        let hides_spam = self.number.is_none() && self.deleted != Some(true);
         let mut criteria = SearchCriteria {
             statuses: enum_list("status", self.status.as_deref())?,
             phases: enum_list("phase", self.phase.as_deref())?,
             number: self.number,
             agent: self.agent,
             mentioned: own_agent("mentioned", self.mentioned.as_deref(), identity)?,
-            spam: self.spam.or(self.number.is_none().then_some(false)),
+            spam: self.spam.or(hides_spam.then_some(false)),
             quarantine: self.quarantine.or(self.number.is_none().then_some(false)),
             sla_at_risk: self.sla_at_risk,
             priority_min: self.priority_min,
@@ -398,6 +402,12 @@ impl ConversationListParams {
         }
         if let Some(agent) = own_agent("replied", self.replied.as_deref(), identity)? {
             criteria.require_reply_by(agent);
+        }
+        if let Some(is_deleted) = self.deleted.or(self.spam.filter(|spam| *spam).map(|_| false)) {
+            // Nothing is deleted under log version 1, where a node of release 1.0 would match nothing with this condition.
+            if is_deleted || Box::pin(state.records(identity.tenant).supports_transactions()).await? {
+                criteria.require_deleted(is_deleted);
+            }
         }
         match (self.unread.as_deref(), identity.agent()) {
             (None, _) => {}

@@ -44,7 +44,7 @@ const ACTIVE: Parameter = ("status", "open,pending");
 const SENT: &str = "sent";
 
 /// The ID, name and filter of each built-in view.
-const BUILT_IN: [(&str, &str, &[Parameter]); 11] = [
+const BUILT_IN: [(&str, &str, &[Parameter]); 12] = [
     ("mine", "Mine", &[ACTIVE, ("assignee", "me")]),
     ("unassigned", "Unassigned", &[ACTIVE, ("assignee", "none")]),
     ("mentions", "Mentions", &[("mentioned", "me")]),
@@ -60,6 +60,7 @@ const BUILT_IN: [(&str, &str, &[Parameter]); 11] = [
     ("all", "All", &[ACTIVE]),
     ("resolved", "Resolved", &[("status", "resolved")]),
     ("spam", "Spam", &[("status", "resolved"), ("spam", "true")]),
+    ("trash", "Trash", &[("status", "resolved"), ("deleted", "true")]),
 ];
 
 /// Returns the routes that list, save and export views.

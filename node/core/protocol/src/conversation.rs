@@ -572,10 +572,14 @@ pub struct Conversation {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub live: Option<bool>,
-    /// Whether the conversation was marked as spam. Visible only to staff.
+    /// Whether the conversation was marked as spam or `deleted`. Visible only to staff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub spam: Option<bool>,
+    /// Present and `true` while the conversation is in the trash. Visible only to staff.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub deleted: Option<bool>,
     /// The reason why the email is in quarantine. Set the status to `open` to release it. Visible only to staff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -807,6 +811,7 @@ impl Conversation {
             team: view.team.clone(),
             live: staff.then_some(view.live),
             spam: staff.then_some(view.spam),
+            deleted: (staff && view.is_deleted()).then_some(true),
             quarantine: view.quarantine.filter(|_| staff),
             merged_into: view.merged_into,
             merged: view.merged.clone(),

@@ -18,7 +18,7 @@ pub struct ConversationUpdate {
     #[schema(max_length = 1024, example = "Refund for order 1042")]
     pub subject: Option<String>,
     /// The new status. `snoozed` requires `snoozed_until_ms`. `pending` assigns an unassigned conversation to the caller.
-    /// Any status but `resolved` reopens a resolved conversation with its assignee, and undoes spam and a merge.
+    /// Any status but `resolved` reopens a resolved conversation with its assignee, and undoes spam, a deletion and a merge.
     /// It also releases a quarantined email to its queue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<ConversationStatus>,
@@ -59,6 +59,11 @@ pub struct ConversationUpdate {
     /// Whether the conversation is spam. `true` also resolves it, with no message or survey for the customer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spam: Option<bool>,
+    /// Whether the conversation is in the trash. `true` discards it like spam, except that the customer's next message
+    /// reopens it. Nothing is erased. `false` leaves it resolved, unless you also set `status`. Setting `spam` alone also
+    /// takes it out of the trash.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deleted: Option<bool>,
     /// The disposition code that records the conversation's result.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 64)]
@@ -101,6 +106,11 @@ pub enum UpdatedField {
         /// The end of the snooze in milliseconds since the Unix epoch, or `null` if the conversation woke.
         value: Option<Millis>,
     },
+    /// The conversation was moved to the trash, or restored from it.
+    Deleted {
+        /// Whether the conversation is now in the trash.
+        value: bool,
+    },
 }
 
 impl From<FieldChange> for UpdatedField {
@@ -112,6 +122,7 @@ impl From<FieldChange> for UpdatedField {
             FieldChange::Spam(value) => Self::Spam { value },
             FieldChange::Assignee(value) => Self::Assignee { value },
             FieldChange::SnoozedUntil(value) => Self::SnoozedUntilMs { value },
+            FieldChange::Deleted(value) => Self::Deleted { value },
         }
     }
 }

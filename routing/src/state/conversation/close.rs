@@ -402,7 +402,8 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
         return Err(Rejection::TooLateToReopen { until_ms });
     }
     // The window decides when a customer starts over. Staff can reopen a conversation of any age.
-    if (d.at_ms > until_ms || row.triage().spam || is_quarantined) && matches!(by, Author::Customer | Author::System) {
+    let is_over = d.at_ms > until_ms || row.ignores_customer(d.version) || is_quarantined;
+    if is_over && matches!(by, Author::Customer | Author::System) {
         return Err(Rejection::TooLateToReopen { until_ms });
     }
     let Some(queue) = row.queue else {
@@ -469,6 +470,7 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
 /// Clears what closing a conversation recorded, and announces that it is reopened. The caller must queue or assign it.
 pub(crate) fn reset(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     reopening::unmerge(d, id)?;
+    reopening::leave_trash(d, id)?;
     let row = d.conversation(id)?;
     let closed_ms = row
         .service

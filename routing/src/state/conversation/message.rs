@@ -106,7 +106,7 @@ pub(crate) fn post(d: &mut Draft<'_>, id: ConversationId, content: EntryKind) ->
         if author != Author::Customer {
             return Err(validate::wrong_state(row, "open"));
         }
-        if row.triage().spam && reopening::may_continue(d, row) {
+        if row.ignores_customer(d.version) && reopening::may_continue(d, row) {
             // The message is kept in case staff were wrong.
             d.conversation_mut(id)?.service.ended_unanswered = true;
             let seq = Some(d.entry(id, content)?);

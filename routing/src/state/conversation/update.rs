@@ -1,7 +1,7 @@
 //! Applies an [`Update`]: first the descriptive fields, then the queue, the assignee and the status.
 
 use super::message::{self, AttributeSource};
-use super::{assignment, close, eviction, offer, ownership, snooze, start, status};
+use super::{assignment, close, eviction, offer, ownership, reopening, snooze, start, status};
 use crate::command::{Author, Principal};
 use crate::conversation::channels::SUBJECT;
 use crate::event::{EntryKind, OfferOutcome, Receipt};
@@ -64,11 +64,7 @@ pub(crate) fn update(
     if let Some(queue) = update.queue.filter(|queue| before.queue != Some(*queue)) {
         move_to(d, id, queue)?;
     }
-    if let Some(spam) = update.spam.filter(|spam| *spam != before.triage().spam) {
-        d.conversation_mut(id)?
-            .update_triage(|triage| (triage.spam, triage.quarantine) = (spam, None));
-        status::record(d, id, Some(by), FieldChange::Spam(spam))?;
-    }
+    mark_discarded(d, &before, by, update)?;
     let is_open = d.conversation(id)?.open();
     match wanted {
         Some(StatusChange::Resolved) if update.spam == Some(true) => status::discard(d, id)?,
@@ -109,6 +105,29 @@ pub(crate) fn update(
         epoch,
         ..d.receipt_for(id)
     })
+}
+
+/// Moves the conversation into or out of spam or the trash. `before` is its row before the update.
+fn mark_discarded(d: &mut Draft<'_>, before: &Conversation, by: &Principal, update: &Update) -> Result<(), Rejection> {
+    let (id, was_deleted) = (before.id, before.is_deleted(d.version));
+    let restores = was_deleted && update.deleted() == Some(false);
+    let Some(spam) = update.spam.or(restores.then_some(false)) else {
+        return Ok(());
+    };
+    let is_deleted = spam && update.deleted() == Some(true);
+    if !is_deleted {
+        reopening::leave_trash(d, id)?;
+    }
+    if (spam, is_deleted) == (before.triage().spam, was_deleted) {
+        return Ok(());
+    }
+    d.conversation_mut(id)?
+        .update_triage(|triage| (triage.spam, triage.quarantine) = (spam, None));
+    let change = match is_deleted || (was_deleted && !spam) {
+        true => FieldChange::Deleted(is_deleted),
+        false => FieldChange::Spam(spam),
+    };
+    status::record(d, id, Some(by), change)
 }
 
 /// Returns the status to set. A new assignee takes over a pending or snoozed conversation as it is.

@@ -17,8 +17,8 @@ use crate::conversation_list::{ConversationListParams, search_text};
 #[derive(Debug, Serialize, ToSchema)]
 pub struct View {
     /// The view's ID: `mine`, `unassigned`, `mentions`, `following`, `starred`, `sent`, `pending`, `snoozed`, `all`,
-    /// `resolved`, `spam`, `quarantine`, `sla-at-risk`, `queue-ID`, `team-NAME`, `channel-NAME`, or the generated ID of a
-    /// saved view.
+    /// `resolved`, `spam`, `trash`, `quarantine`, `sla-at-risk`, `queue-ID`, `team-NAME`, `channel-NAME`, or the generated
+    /// ID of a saved view.
     pub id: String,
     /// The origin of the view.
     pub kind: ViewKind,

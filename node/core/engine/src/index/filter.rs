@@ -13,8 +13,8 @@ use search::{Filter, TimeField};
 
 use super::documents::{EMAIL_DOMAIN, IS_COMPANY};
 use super::properties::{
-    ATTACHMENT, DISPOSITION, MENTIONED, NEEDS_REPLY, NUMBER, QUARANTINE, REPLIED, SLA_AT_RISK, SPAM, STATUS, TEAM,
-    UNANSWERED_TRANSCRIPT, UNREAD, VISIBLE_TO_QUEUE, is,
+    ATTACHMENT, DELETED, DISPOSITION, MENTIONED, NEEDS_REPLY, NUMBER, QUARANTINE, REPLIED, SLA_AT_RISK, SPAM, STATUS,
+    TEAM, UNANSWERED_TRANSCRIPT, UNREAD, VISIBLE_TO_QUEUE, is,
 };
 use crate::query::{self, AssigneeFilter, ContactSelection, Replica, SearchContacts, SearchCriteria, SearchScope};
 
@@ -129,6 +129,8 @@ pub(super) fn conversations(replica: &Replica<'_>, criteria: &SearchCriteria) ->
             query::UNREAD_FIELD => is(UNREAD, value),
             query::NEEDS_REPLY_FIELD => is(NEEDS_REPLY, value),
             query::ATTACHMENT_FIELD | query::REPLIED_FIELD => continue,
+            query::DELETED_FIELD if value == "true" => is(DELETED, true),
+            query::DELETED_FIELD => Filter::Not(Box::new(is(DELETED, true))),
             query::IDS_FIELD => one_of(value),
             _ => any(stored_names(name), |name| field(&(name, value.clone()))),
         });

@@ -12,6 +12,8 @@ use crate::query::{is_unanswered_transcript, is_visible_to_queue};
 
 /// Present only if the transcript has a file. See [`of_entry`].
 pub(super) const ATTACHMENT: &str = "attachment";
+/// Present only if it is `true`.
+pub(super) const DELETED: &str = "deleted";
 pub(super) const DISPOSITION: &str = "disposition";
 pub(super) const MENTIONED: &str = "mentioned";
 /// Present only if it is `true`.
@@ -43,6 +45,7 @@ pub(super) fn is(name: &str, value: impl ToString) -> Filter {
 pub(super) fn values<'a>(view: &'a ConversationView, name: &str) -> impl Iterator<Item = Cow<'a, str>> + use<'a> {
     let flag = |is_set: bool| Some(Cow::Borrowed(if is_set { "true" } else { "false" }));
     let single = match name {
+        DELETED if view.is_deleted() => flag(true),
         DISPOSITION => view.disposition.as_deref().map(Cow::Borrowed),
         NEEDS_REPLY if view.awaiting_reply && view.status != ConversationStatus::Resolved => flag(true),
         NUMBER => Some(view.number.to_string().into()),
@@ -67,6 +70,7 @@ pub(super) fn values<'a>(view: &'a ConversationView, name: &str) -> impl Iterato
 /// Returns all properties that a conversation's view determines, as (name, value).
 pub(super) fn all(view: &ConversationView) -> Vec<(String, String)> {
     let names = [
+        DELETED,
         DISPOSITION,
         MENTIONED,
         NEEDS_REPLY,

@@ -142,12 +142,19 @@ pub(crate) const NEEDS_REPLY_FIELD: &str = ":needs_reply";
 pub(crate) const REPLIED_FIELD: &str = ":replied";
 /// Like [`UNREAD_FIELD`], for [`SearchCriteria::require_attachment`].
 pub(crate) const ATTACHMENT_FIELD: &str = ":attachment";
+/// Like [`UNREAD_FIELD`], for [`SearchCriteria::require_deleted`].
+pub(crate) const DELETED_FIELD: &str = ":deleted";
 
 impl SearchCriteria {
     /// Accepts only these conversations.
     pub fn require_one_of(&mut self, conversations: &[ConversationId]) {
         let ids = Vec::from_iter(conversations.iter().map(ToString::to_string));
         self.fields.push((IDS_FIELD.to_owned(), ids.join(",")));
+    }
+
+    /// Accepts only the conversations that are in the trash, or only the others.
+    pub fn require_deleted(&mut self, is_deleted: bool) {
+        self.fields.push((DELETED_FIELD.to_owned(), is_deleted.to_string()));
     }
 
     /// Accepts only the conversations that are unread for `agent`, as in [`RowSummary::unread`].

@@ -10,7 +10,7 @@ use protocol::update::ConversationUpdate;
 use routing::command::{Command, Value};
 use routing::conversation::channels::SUBJECT;
 use routing::event::ConversationView;
-use routing::helpdesk::{ConversationStatus, Editor, FIELD_ATTRIBUTES, StatusChange, Update};
+use routing::helpdesk::{ConversationStatus, Editor, FIELD_ATTRIBUTES, IN_TRASH, StatusChange, Update};
 use routing::ids::{ConversationId, TenantId};
 use routing::rejection::Rejection;
 use runtime::error::EngineError;
@@ -98,6 +98,9 @@ pub async fn validate_update(
         let subject = Some(subject.trim().to_owned()).filter(|subject| !subject.is_empty());
         attributes.insert(SUBJECT.to_owned(), subject.map(Value::Text));
     }
+    if let Some(deleted) = update.deleted {
+        attributes.insert(IN_TRASH.to_owned(), deleted.then_some(Value::Bool(true)));
+    }
     let add_tags = validate_tags(state, tenant, update.add_tags, "/add_tags").await?;
     Ok(Update {
         status,
@@ -109,7 +112,7 @@ pub async fn validate_update(
         add_tags,
         remove_tags: update.remove_tags.into_iter().collect(),
         attributes,
-        spam: update.spam,
+        spam: update.deleted.filter(|deleted| *deleted).or(update.spam),
         disposition: update.disposition,
     })
 }

@@ -85,6 +85,8 @@ table! {
         SUBJECT = channels::SUBJECT, ANYONE, HIDDEN, "The subject of the conversation and of its emails.";
         INTERNAL = channels::INTERNAL, OWNER_ONLY, HIDDEN,
             "Present while a ticket that staff logged or split off is hidden from the customer.";
+        IN_TRASH = helpdesk::IN_TRASH, OWNER_ONLY, HIDDEN,
+            "Present while the conversation is in the trash. The API returns it as `deleted`.";
         LOGGED_AS = channels::LOGGED_AS, TRUSTED, HIDDEN, "The kind of a ticket that staff logged: `phone` or `task`.";
         RENAMED_CLAIMS = "token.claim_", &[Token], SHOWN, "A signed token's claim whose own name is reserved.";
     }

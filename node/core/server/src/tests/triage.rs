@@ -39,6 +39,39 @@ async fn backlog_metrics_separate_unassigned_email_from_chats() {
 }
 
 #[tokio::test]
+async fn a_deleted_conversation_returns_when_it_is_restored_or_its_customer_writes() {
+    let (rig, sue) = (crate::tests::rig().await, supervisor());
+    let id = rig.assigned_conversation().await.0;
+    let state_of = |one: Value| json!([one["status"], one["spam"], one["deleted"]]);
+    let change = async |update: Value| state_of(patch(&rig, &id, &sue, update).await.ok());
+    let deleted = json!(["resolved", true, true]);
+    assert_eq!(change(json!({"deleted": true})).await, deleted);
+    assert_eq!(
+        change(json!({"deleted": false})).await,
+        json!(["resolved", false, null])
+    );
+    assert_eq!(change(json!({"deleted": true})).await, deleted);
+    assert_eq!(change(json!({"spam": true})).await, json!(["resolved", true, null]));
+    assert_eq!(change(json!({"deleted": false})).await, json!(["resolved", true, null]));
+    assert_eq!(change(json!({"deleted": true})).await, deleted);
+    let page = rig.get(&format!("{}/entries", path(&id)), &sue).await.ok();
+    let entries = page["entries"].as_array().unwrap().iter();
+    let changes = entries.map(|entry| &entry["content"]["change"]);
+    let changes =
+        changes.filter_map(|change| Some(format!("{}={}", change["field"].as_str()?, change["value"].as_bool()?)));
+    assert_eq!(
+        Vec::from_iter(changes).join(" "),
+        "deleted=true deleted=false deleted=true spam=true deleted=true"
+    );
+
+    let (messages, text) = (format!("{}/messages", path(&id)), json!({"body": {"text": "Hello?"}}));
+    rig.post(&messages, &customer("ann"), text).await.ok();
+    let reopened = rig.get(&path(&id), &sue).await.ok();
+    assert!(!reopened.to_string().contains("in_trash"));
+    assert_eq!(state_of(reopened), json!(["open", false, null]));
+}
+
+#[tokio::test]
 async fn an_agent_who_lacks_the_channel_is_refused_with_the_code_of_release_1_0_and_a_specific_one() {
     let rig = crate::tests::rig().await;
     let settings = routing::settings::AgentSettings {

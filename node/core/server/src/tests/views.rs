@@ -48,6 +48,8 @@ async fn counts_match_the_lists_that_the_caller_sees() {
         .await
         .ok();
 
+    update(&rig, &start(&rig, "hal").await, json!({"deleted": true})).await;
+
     let queue = format!("queue-{QUEUE}");
     for (token, id, expected) in [
         (&aiko, "mine", &[1][..]),
@@ -62,6 +64,7 @@ async fn counts_match_the_lists_that_the_caller_sees() {
         (&sue, queue.as_str(), &[7, 2, 1]),
         (&sue, "resolved", &[5]),
         (&sue, "spam", &[6]),
+        (&sue, "trash", &[8]),
     ] {
         let view = views(&rig, token)
             .await
@@ -73,7 +76,7 @@ async fn counts_match_the_lists_that_the_caller_sees() {
             .map(|(name, value)| format!("{name}={}", value.as_str().unwrap()))
             .collect();
         assert_eq!(numbers(&rig, token, &query.join("&")).await, expected, "{id}");
-        let count = (!["resolved", "spam"].contains(&id)).then_some(expected.len());
+        let count = (!["resolved", "spam", "trash"].contains(&id)).then_some(expected.len());
         assert_eq!(view["count"], json!(count), "{id}");
     }
     assert!(views(&rig, &bert).await.iter().all(|view| view["kind"] != "queue"));

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Alarm, Conversation, Stage};
 use crate::event::{CloseOutcome, Phase};
-use crate::helpdesk::ConversationStatus;
+use crate::helpdesk::{ConversationStatus, IN_TRASH, TRASH_SINCE};
 use crate::ids::{AgentId, ConversationId, Millis, Seq};
 use crate::state::report::Closure;
 use crate::state::rows::sparse_box::{SparseBox, impl_shared_default};
@@ -74,6 +74,16 @@ impl Conversation {
             true => self.owner(),
             false => self.service.assignee,
         }
+    }
+
+    /// Returns whether staff have [deleted](IN_TRASH) the conversation, under the log version `version`.
+    pub(crate) fn is_deleted(&self, version: u16) -> bool {
+        version >= TRASH_SINCE && self.triage().spam && self.attributes.contains_key(IN_TRASH)
+    }
+
+    /// Returns whether the customer's messages do not reopen the conversation, because staff marked it as spam.
+    pub(crate) fn ignores_customer(&self, version: u16) -> bool {
+        self.triage().spam && !self.is_deleted(version)
     }
 
     /// Returns whether the conversation was canceled as spam or as a duplicate.

@@ -322,6 +322,10 @@ pub(crate) async fn whole_conversation(nodes: Nodes) -> Nodes {
     let note = chat.does("aiko", "notes", text("a regular")).await;
     let reactions = format!("entries/{}/reactions", note["seq"]);
     chat.does("aiko", &reactions, json!({"emoji": "eyes"})).await;
+    let pin = format!("entries/{}/pin", note["seq"]);
+    chat.does("aiko", &pin, json!({"pinned": true})).await;
+    let reminder = json!({"remind_at_ms": 1_000 * (unix_now_s() + 3_600), "of": note["seq"]});
+    chat.does("aiko", "reminders", reminder).await;
     chat.does("sue", "messages", text("we are glad to have you")).await;
     chat.does("ann", "messages", text("my password is swordfish")).await;
     chat.redact("my password is swordfish").await;
@@ -392,6 +396,8 @@ pub(crate) async fn whole_conversation(nodes: Nodes) -> Nodes {
     let mut all: BTreeSet<String> = kinds.as_object().unwrap().keys().cloned().collect();
     // These nodes have no mail server or messaging service.
     all.retain(|kind| !["email", "transcript_emailed", "channel_event", "download_failed"].contains(&kind.as_str()));
+    // Only a workspace that uses notifications has it.
+    all.remove("referenced");
     assert_eq!(all, chat.kinds, "every kind of entry is compared");
     chat.nodes
 }

@@ -79,6 +79,7 @@ RULES = [
     "a subject must be one line of text",
     "the status `snoozed`",
     "spam must be resolved",
+    "a reminder must be within",
     "a conversation cannot be merged into itself",
     "the answers do not fit the scorecard",
     "each participant must be a different person",

@@ -80,6 +80,8 @@ pub enum NotificationKind {
     Assigned,
     /// The snooze of their conversation ended.
     SnoozeEnded,
+    /// The time of a reminder that they set has come.
+    Reminder,
     /// A note mentions them.
     Mention,
     /// The customer or a third party wrote in their conversation.

@@ -16,6 +16,7 @@ use utoipa_axum::router::OpenApiRouter;
 
 use crate::canned_responses::{self, attachments};
 use crate::integrations::Integrations;
+use crate::pins::{self, EntryPinned};
 use crate::reactions::{self, NoteReaction};
 use crate::redact::third_party;
 use crate::revisions::EntryRevised;
@@ -64,6 +65,7 @@ impl Feature for EngagementFeature {
                 NoteReaction::KIND,
                 About::Conversation(Export::Included),
             ),
+            StoredKind::new(Store::History, EntryPinned::KIND, About::Conversation(Export::Included)),
             StoredKind::internal_records("transcripts.requests", requests),
             StoredKind::records(PERSONAL_RESPONSES.name(), About::Staff).kept_for(Retention::UNTIL_DELETED),
             StoredKind::records(attachments::FILES.name(), About::Staff)
@@ -79,6 +81,7 @@ impl Feature for EngagementFeature {
             HistoryType::entry::<ConversationSplit>(),
             HistoryType::entry::<TranscriptEmailed>(),
             HistoryType::entry::<NoteReaction>(),
+            HistoryType::entry::<EntryPinned>(),
         ]
     }
 
@@ -86,6 +89,7 @@ impl Feature for EngagementFeature {
         export::routes()
             .merge(transcript::routes())
             .merge(reactions::routes())
+            .merge(pins::routes())
             .merge(redact::routes())
             .merge(revisions::routes())
             .merge(split::routes())

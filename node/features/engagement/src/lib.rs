@@ -6,7 +6,7 @@
 //! - [`integrations`] and [`sidebar`] show customer data from external systems, such as a CRM.
 //! - `canned_responses` stores agents' personal canned responses, and the files of all canned responses.
 //! - [`export`] renders transcripts as JSON, plain text or vCon.
-//! - `reactions` lets staff react to notes.
+//! - `reactions` lets staff react to notes, and `pins` lets them pin notes and messages.
 //! - [`redact`] removes sensitive text, and [`revisions`] lets authors edit and delete what they wrote.
 //!
 //! # Example
@@ -38,6 +38,7 @@ mod emails;
 pub mod export;
 mod feature;
 pub mod integrations;
+mod pins;
 mod reactions;
 pub mod redact;
 pub mod revisions;

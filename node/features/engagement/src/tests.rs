@@ -1,6 +1,7 @@
 //! Tests of this crate's routes on the in-memory backend.
 
 mod canned_responses;
+mod pins;
 mod reactions;
 mod sidebar;
 mod split;

@@ -3,14 +3,17 @@
 use std::sync::Arc;
 
 use engine::actors::sink::{Sink, Subscription};
+use engine::feature::{EntryType, HistoryType};
 use engine::notifications::{MARKS, OUTBOX};
-use engine::service::subjects::{About, Export, Retention, StoredKind};
+use engine::service::subjects::{About, Export, Retention, Store, StoredKind};
 use engine::watch::Topic;
 use engine::{AppState, Feature};
 use futures::future::BoxFuture;
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::inbox::{DUE, INBOXES};
+use crate::references::{self, ConversationReferenced};
+use crate::reminders::{self, ReminderChanged};
 use crate::{delivery, feed, intake, marks, preferences, push, routes};
 
 /// The node feature that notifies staff.
@@ -18,7 +21,14 @@ pub struct NotificationsFeature;
 
 impl Feature for NotificationsFeature {
     fn public_routes(&self) -> OpenApiRouter<AppState> {
-        routes::router()
+        routes::router().merge(reminders::routes())
+    }
+
+    fn history_types(&self) -> Vec<HistoryType> {
+        vec![
+            HistoryType::entry::<ReminderChanged>(),
+            HistoryType::entry::<ConversationReferenced>(),
+        ]
     }
 
     fn topics(&self) -> Vec<Topic> {
@@ -29,7 +39,11 @@ impl Feature for NotificationsFeature {
         let of_staff =
             |name, period| StoredKind::internal_records(name, About::Staff).kept_for(Retention::Other(period));
         let of_marks = || About::Conversation(Export::Withheld("the employees who follow or star a conversation"));
+        let entry = |kind| StoredKind::new(Store::History, kind, About::Conversation(Export::Included));
         vec![
+            entry(ReminderChanged::KIND),
+            entry(ConversationReferenced::KIND),
+            of_staff(references::PENDING.name(), "Until they are delivered"),
             of_staff(OUTBOX.name(), "Until they are delivered"),
             of_staff(DUE.name(), "Until they are delivered"),
             of_staff(INBOXES.name(), "Until 100 newer notifications replace them"),
@@ -46,7 +60,12 @@ impl Feature for NotificationsFeature {
             let state = state.clone();
             Arc::new(StageSink { state, stage }) as Arc<dyn Sink>
         };
-        vec![sink(Stage::Feed), sink(Stage::Notices), sink(Stage::Delivery)]
+        vec![
+            sink(Stage::Feed),
+            sink(Stage::Notices),
+            sink(Stage::Delivery),
+            sink(Stage::References),
+        ]
     }
 }
 
@@ -55,6 +74,7 @@ enum Stage {
     Feed,
     Notices,
     Delivery,
+    References,
 }
 
 struct StageSink {
@@ -72,6 +92,7 @@ impl Sink for StageSink {
             Stage::Feed => feed::POSITION.name(),
             Stage::Notices => OUTBOX.name(),
             Stage::Delivery => DUE.name(),
+            Stage::References => references::PENDING.name(),
         })
     }
 
@@ -81,6 +102,7 @@ impl Sink for StageSink {
                 Stage::Feed => Box::pin(feed::run(&self.state, subscription)).await,
                 Stage::Notices => Box::pin(intake::run(&self.state, subscription)).await,
                 Stage::Delivery => Box::pin(delivery::run(&self.state, subscription)).await,
+                Stage::References => Box::pin(references::run(&self.state, subscription)).await,
             };
             result.map_err(|problem| anyhow::anyhow!("{}", problem.detail))
         })

@@ -23,9 +23,9 @@ use runtime::problem::Problem;
 
 use crate::inbox::{self, DUE, INBOXES, Item};
 use crate::intake::Intake;
-use crate::marks;
 use crate::preferences::PEOPLE;
 use crate::reading::{THIRD_PARTY, ringing};
+use crate::{marks, references};
 
 /// The number of the last event that has taken effect.
 pub(crate) const POSITION: Collection<u64> = Collection::new("notifications.position");
@@ -275,7 +275,16 @@ impl<'a> Follower<'a> {
             | EntryKind::File {
                 author, private: false, ..
             } => self.on_message(entry, author, &view).await?,
-            EntryKind::Note { by, .. } => {
+            EntryKind::Note { by, body } => {
+                if let Some(agent) = agent_of(by) {
+                    Box::pin(references::store(
+                        &self.intake.store,
+                        &view,
+                        (entry.seq, agent),
+                        &body.text,
+                    ))
+                    .await?;
+                }
                 let notified = self.on_mention(Kind::Mention, entry, &view).await?;
                 let note = Item {
                     by: agent_of(by),

@@ -27,6 +27,8 @@ const SMALL_QUEUE_MAX: usize = 10;
 const INBOXES_PER_BATCH: usize = 100;
 const NOTICES_PER_STEP: usize = 100;
 const NOTICES_PAUSE: Duration = Duration::from_millis(500);
+/// The longest wait for the next notice, in milliseconds, because the clock can be set in the meantime.
+const WAIT_MAX_MS: Millis = 60_000;
 
 enum Change {
     Add(Item, Option<Arc<ConversationView>>),
@@ -260,9 +262,17 @@ impl<'a> Intake<'a> {
 pub(crate) async fn run(state: &AppState, subscription: &mut Subscription) -> Result<(), Problem> {
     let mut intake = Intake::new(state, subscription.tenant);
     while !subscription.is_stopping() {
-        if !intake.take_notices(now_ms()).await? {
-            subscription.sleep(NOTICES_PAUSE).await;
+        let seen = subscription.revision(OUTBOX.name());
+        if intake.take_notices(now_ms()).await? {
+            continue;
         }
+        // A reminder can stay for a year, so the outbox is read again only when it changes or something is due.
+        let next = intake.store.list(OUTBOX, KeyRange::all(), 1).await?;
+        let due_ms = (next.first()).and_then(|record| record.key.split('/').next()?.parse::<Millis>().ok());
+        subscription.sleep(NOTICES_PAUSE).await;
+        let wait_ms = due_ms.map_or(0, |due_ms| due_ms.saturating_sub(now_ms()).min(WAIT_MAX_MS));
+        let changed = subscription.records_changed(OUTBOX.name(), seen);
+        _ = tokio::time::timeout(Duration::from_millis(wait_ms), changed).await;
     }
     Ok(())
 }

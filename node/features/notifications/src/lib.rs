@@ -18,6 +18,9 @@
 //! a delivery after making it. A failover therefore loses no notification, but can repeat a push or an email. The repeat has
 //! the same tag or `Message-ID`.
 //!
+//! `reminders.rs` stores a notice for a later time. `references.rs` has a fourth sink, which adds an entry to each
+//! conversation that a note names. It is here because `feed.rs` already reads every note.
+//!
 //! # Example
 //!
 //! ```
@@ -42,6 +45,8 @@ mod marks;
 mod preferences;
 mod push;
 mod reading;
+mod references;
+mod reminders;
 mod roster;
 mod routes;
 #[cfg(test)]

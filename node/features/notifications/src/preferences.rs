@@ -48,6 +48,8 @@ pub(crate) enum NotificationEvent {
     Assigned,
     /// A note mentions you.
     Mention,
+    /// The time of a reminder that you set has come.
+    Reminder,
     /// The customer or a third party writes in your conversation.
     Reply,
     /// A conversation that you follow has a new message or note, or a colleague adds you as a follower.
@@ -73,9 +75,10 @@ pub(crate) enum NotificationEvent {
 }
 
 impl NotificationEvent {
-    pub(crate) const ALL: [Self; 13] = [
+    pub(crate) const ALL: [Self; 14] = [
         Self::Assigned,
         Self::Mention,
+        Self::Reminder,
         Self::Reply,
         Self::Followed,
         Self::Unattended,
@@ -96,6 +99,7 @@ impl NotificationEvent {
             Kind::Unattended => Self::Unattended,
             Kind::Assigned | Kind::Offer | Kind::SnoozeEnded | Kind::WorkReassigned => Self::Assigned,
             Kind::Mention => Self::Mention,
+            Kind::Reminder => Self::Reminder,
             Kind::Reply => Self::Reply,
             Kind::Followed | Kind::FollowerAdded => Self::Followed,
             Kind::DeliveryFailed | Kind::ScheduledReplyStopped | Kind::AutomationFailed => Self::Failure,

@@ -832,3 +832,70 @@ async fn a_rule_notifies_only_the_recipients_who_may_see_the_conversation() {
     );
     assert_eq!(fixture.unread(&agent("bert")).await, json!([]));
 }
+
+#[tokio::test]
+async fn a_new_leader_sends_each_reminder_at_its_time_unless_it_was_canceled() {
+    let (fixture, aiko) = (Fixture::new().await, agent("aiko"));
+    let (rig, path) = (&fixture.rig, fixture.conversation().await);
+    let text = json!({"body": {"text": "Ask the courier"}});
+    let note = rig.post(&format!("{path}/notes"), &aiko, text).await.ok();
+    let (url, at_ms) = (format!("{path}/reminders"), now_ms() + 60 * MINUTE_MS);
+    // The later reminder is set first, and must not be taken for an outdated one.
+    for reminder in [
+        json!({"remind_at_ms": at_ms + 2, "of": note["seq"]}),
+        json!({"remind_at_ms": at_ms, "of": note["seq"]}),
+        json!({"remind_at_ms": at_ms + 1}),
+        json!({"remind_at_ms": at_ms + 1, "canceled": true}),
+    ] {
+        rig.post(&url, &aiko, reminder).await.ok();
+    }
+    let in_seconds = rig.post(&url, &aiko, json!({"remind_at_ms": at_ms / 1_000})).await;
+    assert_eq!(in_seconds.problem(), (422, "invalid_value"));
+
+    for (now_ms, expected) in [
+        (at_ms - 1, json!([])),
+        (at_ms + 1, json!(["reminder"])),
+        (at_ms + 2, json!(["reminder", "reminder"])),
+    ] {
+        let mut intake = Intake::new(&rig.state, OWN_TENANT);
+        intake.take_notices(now_ms).await.unwrap();
+        assert_eq!(fixture.unread(&aiko).await, expected);
+    }
+    assert_eq!(fixture.bell(&aiko).await[0]["text"], "Ask the courier");
+    let conversation = rig.get(&path, &aiko).await.ok();
+    assert_eq!(
+        json!([conversation["status"], conversation["assignee"]]),
+        json!(["open", AIKO])
+    );
+    let shown = rig.get(&format!("{path}/entries"), &customer("ann")).await.ok();
+    assert!(!shown.to_string().contains("reminder"));
+}
+
+#[tokio::test]
+async fn a_note_shows_once_in_a_conversation_that_it_names_and_that_its_author_may_see() {
+    let (fixture, sue) = (Fixture::new().await, supervisor());
+    let (rig, path) = (&fixture.rig, fixture.conversation().await);
+    let start = json!({"customer": "eve", "channel": "email", "to": {"external": true}, "message": {"text": "Hello"}});
+    let started = rig.post("/v1/conversations", &sue, start).await.ok();
+    let other = format!(
+        "/v1/conversations/{}",
+        started["receipt"]["conversation"].as_str().unwrap()
+    );
+    let named = rig.call("PATCH", &other, &sue, json!({"assignee": SUE})).await.ok();
+    assert_eq!(rig.get(&other, &agent("aiko")).await.status, 404);
+
+    let note = json!({"body": {"text": format!("Like #{}, order #99999", named["number"])}});
+    for author in [agent("aiko"), supervisor(), supervisor()] {
+        rig.post(&format!("{path}/notes"), &author, note.clone()).await.ok();
+    }
+    fixture.settle().await;
+    while crate::references::step(&rig.state, OWN_TENANT).await.unwrap() {}
+    let page = rig.get(&format!("{other}/entries"), &sue).await.ok();
+    let contents = page["entries"].as_array().unwrap().iter().map(|it| &it["content"]);
+    let references = contents.filter(|it| it["kind"] == "referenced");
+    let source = rig.get(&path, &sue).await.ok();
+    assert_eq!(
+        Vec::from_iter(references.map(|it| json!([it["agent"], it["other"], it["number"]]))),
+        [json!([SUE, source["conversation"], source["number"]])]
+    );
+}

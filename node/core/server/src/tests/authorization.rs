@@ -47,6 +47,8 @@ pub(crate) fn body_for(path: &str, epoch: u64) -> Value {
         "snooze" => json!({"epoch": epoch, "schedule": {"at_ms": 90_000}}),
         "callback" => json!({"contact": "+81 3 1234 5678"}),
         "hold" => json!({"reason": "Case 114"}),
+        "reminders" => json!({"remind_at_ms": runtime::clock::now_ms() + 3_600_000}),
+        "entries/{seq}/pin" => json!({"pinned": true}),
         "entries/{seq}/reactions" => json!({"emoji": "thumbs_up"}),
         "entries/{seq}/redact" => json!({}),
         "visit" => json!({"pages": [{"url": "https://shop.example/"}]}),

@@ -113,10 +113,10 @@ test("task 37: invite agents, and manage their skills, role, team and access", a
     );
   });
 
-  await test.step("a supervisor can only look", async () => {
+  await test.step("a supervisor cannot manage the account", async () => {
     const reader = await open(sue, "/settings/people");
     await reader.getByRole("link", { name: "Noa Levi" }).click();
-    await expect(reader.getByLabel("Live chats at a time")).toBeDisabled();
+    await expect(reader.getByRole("textbox", { name: /^Name/ }).first()).not.toBeEditable();
     await expect(reader.getByRole("button", { name: /Manage account|More actions/ })).toHaveCount(0);
   });
 });

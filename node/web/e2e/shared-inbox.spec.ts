@@ -130,7 +130,12 @@ test.describe("a workspace from 1.0", () => {
     await own.getByText("Show the customer and the message").click();
     await expect
       .poll(() => workspace.admin.get("/staff-policy"))
-      .toEqual({ shared_inbox: false, notification_emails: true, notification_content: false });
+      .toEqual({
+        shared_inbox: false,
+        supervisors_edit_agents: true,
+        notification_emails: true,
+        notification_content: false,
+      });
     await checkScreen(own, "staff-policy");
 
     const chat = await workspace.chat("Ann Lee", "Do you ship to Norway?");

@@ -53,6 +53,7 @@ mod sso;
 mod sso_provider;
 mod stored_kinds;
 mod supervision;
+mod supervisor_edits;
 mod tags;
 mod tenant_lifecycle;
 mod tickets;

@@ -135,6 +135,11 @@ async fn check_routable(
 ///
 /// Conversations that are already assigned to the agent stay assigned.
 ///
+/// It requires `members:write`, unless the `staff_policy` has `supervisors_edit_agents`, as in a new workspace. A person
+/// with `conversations:read`, `conversations:manage` and `members:read` may then change another person's or their own
+/// `queues`, `memberships`, `skills`, `capacity` and `can_self_assign`, and the `teams` of a person without
+/// `conversations:manage`. All other fields must keep their values.
+///
 /// # Errors
 /// Returns `would_be_unroutable` if the change would leave a waiting conversation without an eligible agent and `force`
 /// is not set. Returns `already_exists` if another agent has the same name, and `unknown_queue` or `unknown_skill` if
@@ -146,7 +151,7 @@ async fn check_routable(
         ("tenant" = String, Path, description = "The ID of the tenant."), ("agent" = String, Path, description = "The ID of the agent."), SaveAgentParams
     ),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("members:write")), ("x-audit" = json!("always: put_agent")))
+    extensions(("x-permission" = json!("conversations:manage | members:write")), ("x-audit" = json!("always: put_agent")))
 )]
 pub async fn put(
     State(state): State<AppState>,
@@ -167,6 +172,7 @@ pub async fn put(
             settings.role = workspace::default_role(&state, &by).await?.into();
         }
     }
+    Box::pin(members::check_can_edit(&state, &by, agent, &settings)).await?;
     if !saving.force {
         check_routable(&state, tenant, agent, Some(&settings)).await?;
     }

@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use policy::resources::{CustomRole, Team};
+use policy::resources::{CustomRole, StaffPolicy, Team, id_of};
 use protocol::access::{Identity, IdentityKind, Permission, Permissions, QueueScope, built_in_role, needed_to_grant};
 use routing::command::{Command, Value};
 use routing::ids::{AgentId, QueueId, TenantId};
@@ -20,7 +20,7 @@ use routing::settings::{ALL_QUEUES, AgentSettings};
 use runtime::error::EngineError;
 use runtime::problem::Problem;
 
-use super::{AppState, commands};
+use super::{AppState, commands, workspace};
 use crate::executor::list_resources;
 use crate::query;
 
@@ -145,6 +145,7 @@ pub(super) async fn check_command(state: &AppState, by: &Identity, command: &mut
                 return Err(Problem::invalid("invalid", "/name", detail));
             }
             check_resource_changes(state, by, changes).await?;
+            check_staff_policy(state, by, changes).await?;
             keep_limits_of_members(state, by, changes).await
         }
         _ => Ok(()),
@@ -229,11 +230,83 @@ pub async fn check_can_disable(state: &AppState, by: &Identity, agent: AgentId) 
     check_not_last_owner(state, by.tenant, agent).await
 }
 
+/// Checks that the caller has `members:write`, or is a supervisor who changes only which work `agent` gets.
+///
+/// [`check_agent_change`] still keeps the agent within the caller's own access.
+///
+/// # Errors
+/// Returns `forbidden` (403) otherwise. Also fails if a query fails.
+pub async fn check_can_edit(
+    state: &AppState,
+    by: &Identity,
+    agent: AgentId,
+    after: &AgentSettings,
+) -> Result<(), Problem> {
+    use Permission::{ConversationsManage, ConversationsRead, MembersRead, MembersWrite};
+    if by.has(MembersWrite) || is_operator(by) {
+        return Ok(());
+    }
+    let denied = || by.require(MembersWrite).map_err(Problem::from);
+    let IdentityKind::Agent { settings: own, .. } = &by.who else {
+        return denied();
+    };
+    // A queue's members can read its conversations, so the caller must already read them.
+    let supervises = Permissions::of(&[ConversationsRead, ConversationsManage, MembersRead]).is_subset(by.permissions);
+    if !supervises || !workspace::staff_policy(state, by.tenant).await?.supervisors_edit_agents {
+        return denied();
+    }
+    // A bot's queues decide which conversations leave the workspace.
+    let access = state.query(by.tenant, query::Access::ById(agent)).await?;
+    let Some(access) = access.filter(|access| !access.settings.is_bot()) else {
+        return denied();
+    };
+    let before: &AgentSettings = &access.settings;
+    let mut allowed = AgentSettings {
+        queues: after.queues.clone(),
+        skills: after.skills.clone(),
+        capacity: after.capacity.clone(),
+        can_self_assign: after.can_self_assign,
+        ..before.clone()
+    };
+    // Teams decide what a supervisor oversees. Even a team without queues can be mentioned in any conversation, so a
+    // limited caller may use only their own teams.
+    let mut changed_teams = before.teams.symmetric_difference(&after.teams);
+    let may_use_teams = by.queues.is_all() || changed_teams.all(|team| own.teams.contains(team));
+    if may_use_teams && !access.permissions.contains(ConversationsManage) {
+        allowed.teams.clone_from(&after.teams);
+        // `keep_limit` adds this when the agent leaves their last team with queues.
+        if after.is_always_limited() {
+            allowed.attributes.insert(ALL_QUEUES.to_owned(), Value::Bool(false));
+        }
+    }
+    match allowed == *after {
+        true => Ok(()),
+        false => denied(),
+    }
+}
+
+/// Checks that only a caller with `members:write` lets supervisors edit agents.
+async fn check_staff_policy(state: &AppState, by: &Identity, changes: &[ResourceChange]) -> Result<(), Problem> {
+    let id = id_of::<StaffPolicy>(StaffPolicy::NAME);
+    let Some(change) = changes.iter().find(|change| change.resource == id) else {
+        return Ok(());
+    };
+    let chosen = (change.content.as_ref()).and_then(|content| serde_json::from_str::<StaffPolicy>(&content.body).ok());
+    let is_on = match chosen.and_then(|chosen| chosen.supervisors_edit_agents) {
+        Some(is_on) => is_on,
+        None => workspace::is_new(state, by.tenant).await?,
+    };
+    if is_on && !workspace::staff_policy(state, by.tenant).await?.supervisors_edit_agents {
+        by.require(Permission::MembersWrite)?;
+    }
+    Ok(())
+}
+
 /// Checks that the caller may create `agent` with the settings `after`, or replace the agent's settings with them.
 ///
 /// # Errors
 /// Returns `forbidden` (403) if the agent has or would have access that the caller lacks, or if the change affects
-/// access and the caller lacks `members:write`. Returns `last_owner` (409) if it demotes the last enabled owner. Also
+/// access and the caller fails [`check_can_edit`]. Returns `last_owner` (409) if it demotes the last enabled owner. Also
 /// fails if a query fails.
 pub async fn check_agent_change(
     state: &AppState,
@@ -252,7 +325,7 @@ pub async fn check_agent_change(
     let keeps_access = (before.as_ref())
         .is_some_and(|before| before.name == after.name && before.role == after.role && before.teams == after.teams);
     if !keeps_access {
-        by.require(Permission::MembersWrite)?;
+        Box::pin(check_can_edit(state, by, agent, after)).await?;
     }
     let definitions = Definitions::load(state, by.tenant).await?;
     if let Some(before) = &before {

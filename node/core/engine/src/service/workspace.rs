@@ -58,6 +58,8 @@ pub async fn is_new(state: &AppState, tenant: TenantId) -> Result<bool, Problem>
 pub struct EffectiveStaffPolicy {
     /// Whether a member who is added without a role gets `shared_inbox_agent` instead of `agent`.
     pub shared_inbox: bool,
+    /// Whether supervisors may change agents' queues, teams, skills and capacity without `members:write`.
+    pub supervisors_edit_agents: bool,
     /// Whether unread notifications are emailed to members.
     pub notification_emails: bool,
     /// Whether notification emails and push notifications show the customer, the subject and the start of the message.
@@ -73,6 +75,7 @@ pub async fn staff_policy(state: &AppState, tenant: TenantId) -> Result<Effectiv
     let (chosen, default) = (chosen.unwrap_or_default(), is_new(state, tenant).await?);
     Ok(EffectiveStaffPolicy {
         shared_inbox: chosen.shared_inbox.unwrap_or(default),
+        supervisors_edit_agents: chosen.supervisors_edit_agents.unwrap_or(default),
         notification_emails: chosen.notification_emails.unwrap_or(default),
         notification_content: chosen.notification_content.unwrap_or(default),
     })

@@ -3,8 +3,8 @@ use utoipa::ToSchema;
 
 use super::{Resource, ResourceScope, StaffFields};
 
-/// The role of new members, and what notifications may send outside the application. It uses the resource named
-/// `default`.
+/// The role of new members, what supervisors may change, and what notifications may send outside the application. It
+/// uses the resource named `default`.
 ///
 /// An omitted field depends on the workspace. One that was upgraded from release 1.0 keeps that release's behavior.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -14,6 +14,10 @@ pub struct StaffPolicy {
     /// to `false` after an upgrade.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shared_inbox: Option<bool>,
+    /// Whether supervisors may change agents' queues, teams, skills and capacity without `members:write`. Defaults to
+    /// `true`, or to `false` after an upgrade. Turning it on requires `members:write`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub supervisors_edit_agents: Option<bool>,
     /// Whether unread notifications are emailed to members. Defaults to `true`, or to `false` after an upgrade.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notification_emails: Option<bool>,

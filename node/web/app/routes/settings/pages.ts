@@ -190,6 +190,8 @@ const EDITED_WITH: Partial<Record<Page["id"], Permission[]>> = {
   campaigns: SENDS,
   "call-campaigns": SENDS,
   retention: ["data:erase"],
+  // What a supervisor may change depends on the person, so their page says it.
+  people: ["members:write", "conversations:manage"],
 };
 
 /** Returns whether the user can change nothing on a page that they can open. */

@@ -1,9 +1,19 @@
 import { useNavigate } from "@tanstack/react-router";
 import { Ellipsis } from "lucide-react";
 import { useState } from "react";
-import { ApiError, api, errorMessage, unwrap, useCan, useCanInAllQueues, useDirectory } from "@/data";
+import {
+  ApiError,
+  api,
+  errorMessage,
+  unwrap,
+  useAdministrators,
+  useCan,
+  useCanInAllQueues,
+  useDirectory,
+} from "@/data";
 import {
   Advanced,
+  createScope,
   DeleteDialog,
   FieldRow,
   inWorkspace,
@@ -12,6 +22,7 @@ import {
   RenameField,
   refreshSettings,
   SchemaForm,
+  type Scope,
   SettingsForm,
   SettingsPage,
   TeamsField,
@@ -25,7 +36,7 @@ import { Banner, Card, Checkbox, IconButton, LinkButton, Menu, MenuItem, MenuTri
 import { AuditHistory } from "../privacy/AuditHistory";
 import type { AuditRecord } from "../privacy/auditEvents";
 import { AccountCard } from "./AccountCard";
-import { RoleField, useDefaultRole } from "./access";
+import { RoleField, useDefaultRole, useSupervision } from "./access";
 import { changesPerson, undoOf } from "./history";
 import { LivePersonStatus, personName } from "./PersonLabel";
 import { PublicProfileCard } from "./PublicProfileCard";
@@ -125,6 +136,9 @@ export function PersonEditor({ person }: { person?: Person }) {
   const { base } = usePageLocation();
   const navigate = useNavigate();
   const canEdit = useCan("members:write");
+  const isSupervisor = useCan("conversations:manage") && !canEdit;
+  const supervision = useSupervision(person);
+  const names = useAdministrators();
   const canAudit = useCan("audit:read");
   const [id] = useState(() => person?.id ?? newId("agt"));
   const [dialog, attempt] = useRoutingCheck();
@@ -132,7 +146,7 @@ export function PersonEditor({ person }: { person?: Person }) {
   const [initial] = useState<AgentSettings>({ ...NEW_AGENT, role, can_self_assign: role === SHARED_ROLE });
   const form = useForm({
     saved: person?.settings ?? initial,
-    canEdit,
+    canEdit: canEdit || supervision.routing,
     isNew: !person,
     async save(body) {
       const { params } = inWorkspace({ agent: id });
@@ -148,6 +162,10 @@ export function PersonEditor({ person }: { person?: Person }) {
     },
     onSaved: () => person || navigate({ href: personPath(id), replace: true }),
   });
+  /** The form for the fields that need `members:write`. */
+  const restricted: Scope<AgentSettings> = canEdit
+    ? form
+    : createScope({ value: form.value, canEdit, errors: [], update() {} });
   function setQueues(queues: string[]) {
     // A remaining membership would keep the agent in a queue that was removed.
     const kept = Object.entries(form.value.memberships ?? {}).filter(([queue]) => queues.includes(queue));
@@ -195,6 +213,11 @@ export function PersonEditor({ person }: { person?: Person }) {
           {t("people.bot.hint")}
         </Banner>
       )}
+      {isSupervisor && (
+        <Banner tone="neutral">
+          {t(supervision.routing ? "people.supervisor.ask" : "settings.readOnly.ask", { names })}
+        </Banner>
+      )}
       {person && !isBotAgent && <AccountCard person={person} />}
       <SettingsForm form={form} onCancel={() => navigate({ href: base, ignoreBlocker: true })}>
         <Card>
@@ -213,16 +236,16 @@ export function PersonEditor({ person }: { person?: Person }) {
                 isRequired
                 maxLength={64}
                 autoFocus={!person}
-                {...form.text("name")}
+                {...restricted.text("name")}
               />
             )}
-            <RoleField {...form.field("role")} />
+            <RoleField {...restricted.field("role")} />
           </FieldRow>
-          <TeamsField label={t("people.teams")} {...form.field("teams")} />
+          <TeamsField label={t("people.teams")} {...form.field("teams")} isDisabled={!canEdit && !supervision.teams} />
           {person?.settings.attributes?.all_queues === false && (
             <Checkbox
               isSelected={form.value.attributes?.all_queues !== true}
-              isDisabled={!form.canEdit}
+              isDisabled={!canEdit}
               onChange={(isOn) => form.patch({ attributes: { ...form.value.attributes, all_queues: !isOn } })}
               description={t("people.keepLimit.hint")}
             >
@@ -245,10 +268,11 @@ export function PersonEditor({ person }: { person?: Person }) {
         </Card>
         <Advanced>
           <MembershipFields form={form} />
+          <SchemaForm schema="AgentBody" form={form} only={["capacity"]} />
           <SchemaForm
             schema="AgentBody"
-            form={form}
-            omit={["name", "role", "teams", "queues", "memberships", "skills", "can_self_assign"]}
+            form={restricted}
+            omit={["name", "role", "teams", "queues", "memberships", "skills", "can_self_assign", "capacity"]}
           />
         </Advanced>
       </SettingsForm>

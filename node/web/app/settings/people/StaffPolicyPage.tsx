@@ -31,7 +31,7 @@ function PolicySwitch({ policy, field, label, description }: PolicySwitchProps) 
   );
 }
 
-/** The role of new people, and what notifications may send outside the application. Each change is saved at once. */
+/** The role of new people, what supervisors may change, and what notifications may send. Each change is saved at once. */
 export function StaffPolicyPage() {
   const query = useQuery(staffPolicyQuery);
   return (
@@ -45,6 +45,14 @@ export function StaffPolicyPage() {
                 field="shared_inbox"
                 label={t("people.policy.shared")}
                 description={t("people.policy.shared.hint")}
+              />
+            </Card>
+            <Card title={t("people.policy.supervisors")}>
+              <PolicySwitch
+                policy={policy}
+                field="supervisors_edit_agents"
+                label={t("people.policy.editAgents")}
+                description={t("people.policy.editAgents.hint")}
               />
             </Card>
             <Card title={t("people.policy.outside")}>

@@ -4,7 +4,7 @@ import { FieldGroup } from "@/forms";
 import { isMessageKey, t } from "@/i18n";
 import { Checkbox, Select } from "@/ui";
 import styles from "./People.module.css";
-import { RESTRICTED_ROLE, SHARED_ROLE, usePeople, useRoles } from "./queries";
+import { isBot, type Person, RESTRICTED_ROLE, SHARED_ROLE, usePeople, useRoles } from "./queries";
 
 const GROUPS = ["conversations", "contacts", "data", "workforce", "settings", "access"] as const;
 
@@ -62,6 +62,20 @@ export function useCanShareInbox(): boolean {
   return (["members:write", "conversations:read", "conversations:manage"] as const).every((one) =>
     permissions.includes(one),
   );
+}
+
+/** Returns which of a person's settings a supervisor may change. The server also checks the queues of their teams. */
+export function useSupervision(person?: Person): { routing: boolean; teams: boolean } {
+  const { permissions: own, queues } = useSession();
+  const isAllowed = usePeople().data?.supervisorsEditAgents;
+  const role = useRoles().data?.find(({ name }) => name === person?.settings.role);
+  if (!isAllowed || !person || !role || isBot(person.settings)) return { routing: false, teams: false };
+  const { settings } = person;
+  const isLimited = Boolean(settings.teams?.length) || settings.attributes?.all_queues === false;
+  const isInScope = !queues || (isLimited && (settings.queues ?? []).every((queue) => queues.includes(queue)));
+  const needed: Permission[] = ["conversations:read", "conversations:manage", ...role.permissions];
+  const routing = isInScope && needed.every((one) => own.includes(one));
+  return { routing, teams: routing && !role.permissions.includes("conversations:manage") };
 }
 
 /** Returns the role to suggest for a new person, which is the workspace's default if the user may grant that. */

@@ -52,6 +52,7 @@ async function fetchPeople() {
     people: people.sort((a, b) => a.settings.name.localeCompare(b.settings.name)),
     canSendEmail: can_send_email,
     sharesInbox: policy.shared_inbox,
+    supervisorsEditAgents: policy.supervisors_edit_agents,
   };
 }
 

@@ -85,7 +85,8 @@ async fn is_entitled(
 ) -> Result<bool, Problem> {
     let kind = Kind::named(&stored.resource.kind).ok_or_else(Problem::internal)?;
     let identity = author_identity(&*state.backend, tenant, who).await?;
-    Ok(identity.is_some_and(|identity| could_save(state, &identity, &kind, stored)))
+    let Some(identity) = identity else { return Ok(false) };
+    could_save(state, &identity, &kind, stored).await
 }
 
 /// Returns the resources among `all` whose responsibility [has lapsed](has_lapsed). It looks up each author
@@ -109,9 +110,10 @@ pub async fn lapsed(
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => new.insert(author_identity(&*state.backend, tenant, &stored.by).await?),
         };
-        let is_authorized = author
-            .as_ref()
-            .is_some_and(|author| could_save(state, author, kind, &stored));
+        let is_authorized = match author.as_ref() {
+            Some(author) => could_save(state, author, kind, &stored).await?,
+            None => false,
+        };
         if !is_authorized && has_lapsed(state, tenant, &stored).await? {
             found.push(stored);
         }
@@ -153,7 +155,11 @@ pub async fn require_responsible(state: &AppState, tenant: TenantId, stored: &Re
 /// # Errors
 /// Returns `forbidden` (403) if the caller could not save the resource. Also fails if the cluster is unavailable.
 pub async fn confirm(state: &AppState, by: &Identity, stored: &ResourceVersion) -> Result<(), Problem> {
-    if !Kind::named(&stored.resource.kind).is_some_and(|kind| could_save(state, by, &kind, stored)) {
+    let is_authorized = match Kind::named(&stored.resource.kind) {
+        Some(kind) => could_save(state, by, &kind, stored).await?,
+        None => false,
+    };
+    if !is_authorized {
         return Err(Problem::forbidden(
             "confirming a setting requires the access to save it",
         ));

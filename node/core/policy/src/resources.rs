@@ -321,7 +321,7 @@ impl Kind {
     }
 
     /// Returns what changing resources of this kind requires. A report schedule also accepts `content:write`, if all of
-    /// its recipients are members.
+    /// its recipients are members who can read its report.
     pub fn write_requirement(&self) -> Requirement {
         match self.word == ReportSchedule::KIND {
             true => Requirement::any_of(&[self.write_permission, Permission::ContentWrite]),

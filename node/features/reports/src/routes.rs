@@ -183,7 +183,7 @@ async fn send_scheduled_report(
 ) -> Reply<ReportDelivery> {
     let schedule = Schedule::load(&state, tenant, &name).await?;
     let identity = admin.within(tenant);
-    schedule.check_sender(&identity)?;
+    schedule.check_sender(&identity).await?;
     state.audit_change(&identity, "export_report", &name).await?;
     Ok(Json(schedule.send_now(now_ms()).await?))
 }

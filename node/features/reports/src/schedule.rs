@@ -140,9 +140,9 @@ impl<'a> Schedule<'a> {
     }
 
     /// Checks that `by` may send the report now, which needs `settings:write` or the access to save the schedule.
-    pub(crate) fn check_sender(&self, by: &Identity) -> Result<(), Problem> {
+    pub(crate) async fn check_sender(&self, by: &Identity) -> Result<(), Problem> {
         let kind = Kind::named(ReportSchedule::KIND).ok_or_else(Problem::internal)?;
-        match could_save(self.state, by, &kind, &self.stored) {
+        match could_save(self.state, by, &kind, &self.stored).await? {
             true => Ok(()),
             false => Ok(by.require(Permission::SettingsWrite)?),
         }

@@ -96,7 +96,15 @@ fn renamed(by: &Identity, changes: &[ResourceChange]) -> Result<Vec<ResourceChan
 }
 
 /// Returns whether `by` has the access that saving this version of a resource requires.
-pub fn could_save(state: &AppState, by: &Identity, kind: &Kind, stored: &ResourceVersion) -> bool {
+///
+/// # Errors
+/// Fails if a query fails.
+pub fn could_save<'a>(
+    state: &'a AppState,
+    by: &'a Identity,
+    kind: &Kind,
+    stored: &ResourceVersion,
+) -> BoxFuture<'a, Result<bool, Problem>> {
     let changes = [ResourceChange {
         resource: stored.resource.clone(),
         expected: None,
@@ -105,29 +113,42 @@ pub fn could_save(state: &AppState, by: &Identity, kind: &Kind, stored: &Resourc
             needs: Vec::new(),
         }),
     }];
-    by.check(kind.write_requirement()).is_ok()
-        && changed::<ReportSchedule>(&changes)
-            .into_values()
-            .flatten()
-            .all(|schedule| may_address(state, by, &schedule))
+    let is_permitted = by.check(kind.write_requirement()).is_ok()
         && (by.queues.is_all() || kind.scope == ResourceScope::Shared)
         && check_access(by, &changes).is_ok()
-        && check_automation(by, &changes).is_ok()
-}
-
-/// Returns whether `by` may send reports to all recipients. Only `settings:write` reaches people who are not active members.
-fn may_address(state: &AppState, by: &Identity, schedule: &ReportSchedule) -> bool {
-    if by.has(Permission::SettingsWrite) {
-        return true;
-    }
-    let metadata = state.backend.metadata();
-    schedule.recipients.iter().all(|address| {
-        let member = metadata.accounts.by_email(by.tenant, address);
-        member.is_some_and(|(agent, _)| !metadata.is_disabled(by.tenant, agent))
+        && check_automation(by, &changes).is_ok();
+    let schedule = changed::<ReportSchedule>(&changes).into_values().flatten().next();
+    Box::pin(async move {
+        match schedule {
+            Some(schedule) if is_permitted => may_address(state, by, &schedule).await,
+            _ => Ok(is_permitted),
+        }
     })
 }
 
-/// Checks that a caller without `settings:write` changes only report schedules that stay among members.
+/// Returns whether `by` may send reports to all recipients. A scheduled report covers all queues, so without
+/// `settings:write` each recipient must be an active member who can already read that.
+async fn may_address(state: &AppState, by: &Identity, schedule: &ReportSchedule) -> Result<bool, Problem> {
+    if by.has(Permission::SettingsWrite) {
+        return Ok(true);
+    }
+    for address in &schedule.recipients {
+        let member = {
+            let metadata = state.backend.metadata();
+            let agent = metadata.accounts.by_email(by.tenant, address).map(|(agent, _)| agent);
+            agent.filter(|agent| !metadata.is_disabled(by.tenant, *agent))
+        };
+        let Some(agent) = member else { return Ok(false) };
+        let access = state.query(by.tenant, crate::query::Access::ById(agent)).await?;
+        if !access.is_some_and(|access| access.queues.is_none() && access.permissions.contains(Permission::ReportsRead))
+        {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Checks that a caller without `settings:write` changes only report schedules whose recipients can read reports.
 async fn check_schedules(state: &AppState, by: &Identity, changes: &[ResourceChange]) -> Result<(), Problem> {
     if by.has(Permission::SettingsWrite) {
         return Ok(());
@@ -139,13 +160,17 @@ async fn check_schedules(state: &AppState, by: &Identity, changes: &[ResourceCha
         // Its author must be able to remove a recipient who has left.
         let of_another = stored.filter(|stored| stored.by != by.principal());
         let before = of_another.and_then(|stored| serde_json::from_str::<ReportSchedule>(stored.body.as_deref()?).ok());
-        if before.is_some_and(|before| !may_address(state, by, &before)) {
+        if let Some(before) = before
+            && !may_address(state, by, &before).await?
+        {
             return Err(Problem::forbidden(
-                "changing a schedule that has recipients who are not members requires the `settings:write` permission",
+                "changing a schedule whose recipients cannot all read its report requires the `settings:write` permission",
             ));
         }
-        if schedule.is_some_and(|schedule| !may_address(state, by, &schedule)) {
-            let detail = "without the `settings:write` permission, every recipient must be a member of the workspace";
+        if let Some(schedule) = schedule
+            && !may_address(state, by, &schedule).await?
+        {
+            let detail = "without the `settings:write` permission, every recipient must be a member who can read the reports of all queues";
             let problem = Problem::unprocessable("invalid_value", detail);
             return Err(locate(problem, changes, ReportSchedule::KIND, &name, "/recipients"));
         }

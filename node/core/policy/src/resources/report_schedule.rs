@@ -149,7 +149,8 @@ pub struct ReportSchedule {
     /// The language of the email and the CSV file.
     #[serde(default)]
     pub language: ReportLanguage,
-    /// The email addresses to send it to. Without `settings:write`, they must be those of members.
+    /// The email addresses to send it to. Without `settings:write`, they must be those of members who have
+    /// `reports:read` in all queues.
     #[schema(min_items = 1, max_items = 20)]
     pub recipients: Vec<String>,
     /// The name of the email `channel` resource that sends it.

@@ -167,7 +167,7 @@ async fn a_schedule_sends_nothing_after_its_author_loses_access() {
 }
 
 #[tokio::test]
-async fn a_supervisor_schedules_reports_only_for_members() {
+async fn a_supervisor_schedules_reports_only_for_members_who_can_read_them() {
     use engine::metadata::accounts::AccountCommand;
     use protocol::access::Permission::{ContentWrite, ReportsRead};
 
@@ -193,8 +193,25 @@ async fn a_supervisor_schedules_reports_only_for_members() {
     assert_eq!(put("Mine", "me@example.org").await.problem(), (422, "invalid_value"));
     assert_eq!(put("Daily", "aiko@shop.example").await.problem(), (403, "forbidden"));
     assert_eq!(send("Daily").await.problem(), (403, "forbidden"));
+
+    rig.resource("team", "front", json!({"queues": []})).await.ok();
+    let set_aiko = async |role: &str, teams: Value| {
+        let settings = json!({"name": "aiko", "role": role, "teams": teams, "attributes": {"all_queues": true}});
+        let path = format!("{base}/agents/{}?force=true", testing::AIKO);
+        rig.admin("PUT", &path, Some(settings)).await.ok();
+    };
+    for (role, teams) in [("agent", json!([])), ("supervisor", json!(["front"]))] {
+        set_aiko(role, teams).await;
+        assert_eq!(put("Mine", "aiko@shop.example").await.problem(), (422, "invalid_value"));
+    }
+    set_aiko("read_only", json!([])).await;
     put("Mine", "Aiko@shop.example").await.ok();
     assert_eq!(send("Mine").await.ok()["status"], "sent");
+
+    set_aiko("agent", json!([])).await;
+    let schedule = Schedule::load(&rig.state, OWN_TENANT, "Mine").await.unwrap();
+    assert_eq!(schedule.send_now(fixture.due_ms()).await.unwrap_err().code, "forbidden");
+    set_aiko("read_only", json!([])).await;
 
     let remove = AccountCommand::RemoveAccount { agent: testing::AIKO };
     rig.state.change_accounts(OWN_TENANT, remove).await.unwrap();

@@ -13,7 +13,7 @@ use crate::cleanup::Cleanup;
 use crate::history::imported;
 use crate::jobs::JobRunner;
 use crate::published::{PUBLISHED, WeekCache};
-use crate::{adherence, adjustments, calendar_feed, my_schedule, requests, routes, settings};
+use crate::{absences, adherence, adjustments, calendar_feed, my_schedule, requests, routes, settings};
 
 /// The node feature that provides workforce management.
 pub struct WorkforceFeature;
@@ -52,6 +52,7 @@ impl Feature for WorkforceFeature {
             StoredKind::internal_records(calendar_feed::COLLECTION_NAME, About::Staff)
                 .kept_for(Retention::UNTIL_DELETED),
             StoredKind::internal_records("workforce.time_off", About::Staff).kept_for(one_year),
+            StoredKind::internal_records(absences::UPCOMING.name(), About::Staff).kept_for(one_year),
             StoredKind::internal_records("workforce.jobs", About::Staff).kept_for(newest_jobs),
             StoredKind::internal_records("workforce.tasks", About::Staff).kept_for(newest_jobs),
         ];
@@ -70,6 +71,7 @@ impl Feature for WorkforceFeature {
     fn sinks(&self, state: &AppState) -> Vec<Arc<dyn Sink>> {
         vec![
             Arc::new(JobRunner::new(state.clone())),
+            Arc::new(absences::AbsenceStarter(state.clone())),
             Arc::new(Cleanup::Requests(state.clone())),
             Arc::new(Cleanup::Calendars(state.clone())),
         ]

@@ -25,6 +25,7 @@
 //! An approval of time off or a swap commits with the weeks that it changes, on condition that no published week or
 //! time off changed since its check (`requests/approval.rs`).
 
+mod absences;
 mod adherence;
 mod adjustments;
 mod calendar_feed;

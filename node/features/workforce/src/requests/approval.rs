@@ -12,6 +12,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::model::RequestedChange;
+use crate::absences;
 use crate::published::{self, PUBLISHED};
 use crate::schedules::reassign;
 use crate::time_off::{self, TIME_OFF};
@@ -26,6 +27,8 @@ pub(super) struct RequestImpact {
     pub also_off: BTreeSet<AgentId>,
     /// The rules that the schedule would newly break. They prevent a swap, but not time off.
     violations: Vec<ScheduleViolation>,
+    /// Whether the agent would be out of office during the time off. It must last a day or longer.
+    out_of_office: bool,
 }
 
 /// Adds the writes for an agent's change to `batch`, and returns their impact.
@@ -41,6 +44,7 @@ pub(super) async fn prepare(
     batch.expect_revision(TIME_OFF, store.revision(TIME_OFF).await?);
     let moves: Vec<_> = match change {
         &RequestedChange::TimeOff { start_ms, end_ms, .. } => {
+            impact.out_of_office = absences::applies(&store, (start_ms, end_ms)).await?;
             let absent = time_off::approved(state, tenant, start_ms, end_ms).await?;
             impact.also_off = absent
                 .into_iter()

@@ -132,7 +132,8 @@ async fn get_impact(
 
 /// Approves or denies a request, or cancels approved time off.
 ///
-/// An approval changes the published schedule at once. Time off removes every shift that it overlaps.
+/// An approval changes the published schedule at once. Time off removes every shift that it overlaps. From log version
+/// 2, time off of a day or longer also turns on out of office when it begins.
 ///
 /// # Errors
 ///

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use super::model::{AgentRequest, AgentRequestStatus};
+use crate::absences::{self, UPCOMING};
 use crate::time_off::{TIME_OFF, ending_from, time_key};
 use crate::workspace::Workspace;
 
@@ -107,8 +108,13 @@ pub(super) async fn save(
     }
     if request.is_approved_time_off() {
         let (start_ms, end_ms) = request.change.period();
-        batch.put(TIME_OFF, &request.id, &(request.agent, start_ms, end_ms));
+        let period = (request.agent, start_ms, end_ms);
+        batch.put(TIME_OFF, &request.id, &period);
+        if absences::applies(store, (start_ms, end_ms)).await? {
+            batch.put(UPCOMING, &absences::key(&request.id, start_ms), &period);
+        }
     } else if request.status == AgentRequestStatus::Canceled && request.change.is_time_off() {
+        absences::cancel(store, &mut batch, &request.id).await?;
         batch.delete(TIME_OFF, &request.id);
     }
     store.commit(batch).await.map(drop)
@@ -141,6 +147,7 @@ pub(crate) async fn delete_obsolete(state: &AppState, tenant: TenantId, now_ms: 
             batch.delete(REQUESTS, &key(party, &request.id));
         }
         batch.delete(TIME_OFF, &request.id);
+        batch.delete(UPCOMING, &absences::key(&request.id, request.change.period().0));
         store.commit(batch).await?;
     }
     Ok(())

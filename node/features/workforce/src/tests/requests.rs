@@ -14,7 +14,7 @@ use testing::{AIKO, BERT, OTHER_TENANT, OWN_TENANT, PUBLIC_URL, SUE, TestNode, T
 use super::fixture::{Fixture, at, column, day, publish_shifts, shift};
 use crate::period::date_at;
 use crate::time_off::TIME_OFF;
-use crate::{calendar_feed, requests};
+use crate::{absences, calendar_feed, requests};
 
 /// A published week in the future. Days are counted from its start.
 struct Week {
@@ -110,6 +110,44 @@ async fn approved_time_off_removes_shifts_and_binds_the_planner() {
     );
     week.respond("aiko", &request, "cancel").await.ok();
     assert_eq!(week.planner.get(&schedule).await["violations"], json!([]));
+}
+
+#[tokio::test]
+async fn approved_days_off_turn_on_out_of_office_when_they_begin() {
+    use routing::command::PresenceChange;
+    use routing::platform::out_of_office::{COLLECTION, key};
+    use routing::view::Presence;
+
+    let week = Week::new().await;
+    let node = &week.planner.node;
+    let approve = async |name: &str, body: Value| {
+        let request = week.me(name, "POST", "time-off", body).await.ok();
+        week.decide(&request, "approve").await.ok();
+        request
+    };
+    let absences_at = async |at_ms: u64| {
+        absences::begin_due(&node.state, OWN_TENANT, at_ms).await.unwrap();
+        let store = node.state.records(OWN_TENANT);
+        let keys = store.keys(Collection::<()>::new(COLLECTION), KeyRange::all()).await;
+        Vec::from_iter(keys.unwrap().into_iter().map(|(stored, _)| stored))
+    };
+    let presence = PresenceChange::Available;
+    node.run(OWN_TENANT, Command::SignIn { agent: AIKO, presence });
+    let vacation = approve("aiko", week.vacation(1, 2)).await;
+    let mut appointment = week.vacation(1, 1);
+    appointment["end_minute"] = 120.into();
+    approve("bert", appointment).await;
+    let withdrawn = approve("bert", week.vacation(4, 5)).await;
+    week.respond("bert", &withdrawn, "cancel").await.ok();
+
+    assert!(absences_at(week.at(0, 23)).await.is_empty());
+    assert_eq!(absences_at(week.at(1, 0)).await, [key(AIKO, week.at(3, 0))]);
+    let aiko = node.state.query(OWN_TENANT, engine::query::Agent(AIKO)).await;
+    assert_eq!(aiko.unwrap().unwrap().presence, Presence::Offline);
+
+    week.decide(&vacation, "cancel").await.ok();
+    assert!(absences_at(week.at(2, 0)).await.is_empty());
+    assert!(absences_at(week.at(4, 0)).await.is_empty());
 }
 
 #[tokio::test]

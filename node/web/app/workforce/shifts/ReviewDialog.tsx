@@ -87,6 +87,7 @@ function Impact({ request, impact }: { request: AgentRequest; impact: Schemas["R
       {removed.length + violations.length === 0 && (
         <Banner tone="success">{t(isSwap ? "shifts.review.valid" : "shifts.review.noShifts")}</Banner>
       )}
+      {impact.out_of_office && <Hint>{t("shifts.review.outOfOffice", { name: agentName(request.agent) })}</Hint>}
       {also_off.length > 0 && <Hint>{t("shifts.review.alsoOff", { names: also_off.map(agentName).join(", ") })}</Hint>}
     </>
   );

@@ -110,6 +110,8 @@ pub enum NotificationKind {
     AiApproval,
     /// A disputed quality review awaits their decision.
     ReviewDisputed,
+    /// A colleague's draft of an article awaits their review.
+    ArticleSuggested,
     /// A quality review of their work was submitted or edited.
     Reviewed,
     /// Their dispute of a quality review was decided.

@@ -1,4 +1,4 @@
-//! The routes that save drafts, and publish, unpublish and delete articles.
+//! The routes that save drafts, and publish, unpublish, move and delete articles.
 //!
 //! A resource and a record cannot change in one command. Publishing and unpublishing therefore write the new copy
 //! before they delete the old one, and repeating an interrupted request completes it.
@@ -12,7 +12,7 @@ use engine::service::receipt::Empty;
 use engine::service::records::Record;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, query, routes};
-use policy::resources::{Article, Resource, id_of};
+use policy::resources::{Article, ArticleCategory, Resource, id_of};
 use routing::command::Command;
 use routing::ids::TenantId;
 use routing::limits::NAME_MAX_BYTES;
@@ -29,12 +29,16 @@ use crate::reasons::REASONS;
 use crate::views::VIEWS;
 use crate::votes::{self, ArticleVotes, VOTES};
 
+const POSITION_MAX: u32 = 1_000_000;
+
 pub(crate) fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(get, delete))
         .routes(routes!(save_draft, discard_draft))
         .routes(routes!(publish))
         .routes(routes!(unpublish))
+        .routes(routes!(set_article_category))
+        .routes(routes!(set_article_position))
 }
 
 /// Both copies of an article.
@@ -66,6 +70,11 @@ impl Stored {
         let published = self.published.as_ref().map(|published| &published.article);
         draft.or(published).ok_or_else(|| unknown_article(name))
     }
+}
+
+/// Returns an article's draft, or else its published content.
+pub(crate) async fn read_latest(state: &AppState, tenant: TenantId, name: &str) -> Result<Article, Problem> {
+    Stored::read(state, tenant, name).await?.latest(name).cloned()
 }
 
 fn conflict(name: &str) -> Problem {
@@ -316,6 +325,122 @@ async fn unpublish(
     }
     let stored = Stored::read(&state, tenant, &name).await?;
     respond(&state, tenant, &name, stored).await
+}
+
+/// Applies `change` to both copies of an article. The draft's other changes stay unpublished.
+async fn amend(
+    state: &AppState,
+    admin: Administrator,
+    tenant: TenantId,
+    name: &str,
+    change: &(dyn Fn(&mut Article) + Sync),
+) -> Reply<EditableArticle> {
+    let amended = |article: &Article| {
+        let mut article = article.clone();
+        change(&mut article);
+        article
+    };
+    let before = Stored::read(state, tenant, name).await?;
+    before.latest(name)?;
+    let wanted = before.published.as_ref().map(|published| amended(&published.article));
+    if wanted.as_ref() != before.published.as_ref().map(|published| &published.article) {
+        write_resource(state, admin, tenant, name, before.published_version(), wanted.as_ref()).await?;
+    }
+    let stored = Stored::read(state, tenant, name).await?;
+    if let Some(draft) = &stored.draft {
+        // A draft that was already outdated must stay so, or publishing it would overwrite that other change.
+        let is_current = draft.value.base_version == before.published_version()
+            && wanted.as_ref() == stored.published.as_ref().map(|published| &published.article);
+        let value = Draft {
+            article: amended(&draft.value.article),
+            base_version: match is_current {
+                true => stored.published_version(),
+                false => draft.value.base_version,
+            },
+        };
+        let batch = drafts::replace(name, draft.version, Some(&value));
+        state.records(tenant).commit(batch).await?;
+    }
+    let stored = Stored::read(state, tenant, name).await?;
+    respond(state, tenant, name, stored).await
+}
+
+/// A request to move an article to a category.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct ArticleCategoryRequest {
+    /// The name of an `article_category` resource. Omit it for no category.
+    #[schema(min_length = 1, max_length = 64)]
+    category: Option<String>,
+}
+
+/// Moves an article to another category, where it has no position.
+///
+/// It changes the published version and the draft at once, and publishes nothing else.
+///
+/// # Errors
+/// Returns 404 `unknown_article` or `unknown_resource` if the article or the category does not exist, and 409
+/// `stale_version` if the article changes during the request.
+#[utoipa::path(
+    put, path = "/v1/admin/tenants/{tenant}/knowledge/articles/{name}/category", tag = "knowledge", request_body = ArticleCategoryRequest,
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the article.")),
+    responses((status = 200, body = EditableArticle)),
+    extensions(("x-permission" = json!("content:write")), ("x-audit" = json!("sometimes: change_resources")))
+)]
+async fn set_article_category(
+    State(state): State<AppState>,
+    admin: Administrator,
+    PathParams((tenant, name)): PathParams<(TenantId, String)>,
+    JsonBody(request): JsonBody<ArticleCategoryRequest>,
+) -> Reply<EditableArticle> {
+    if let Some(category) = &request.category
+        && state.resource::<ArticleCategory>(tenant, category).await?.is_none()
+    {
+        return Err(Problem::not_found("unknown_resource", "the category was not found"));
+    }
+    let change = |article: &mut Article| {
+        if article.category != request.category {
+            article.category.clone_from(&request.category);
+            article.position = None;
+        }
+    };
+    amend(&state, admin, tenant, &name, &change).await
+}
+
+/// A request to change an article's place in its category.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct ArticlePositionRequest {
+    /// The place, lowest first. Without one, the article follows the others, ordered by title.
+    #[schema(maximum = 1_000_000)]
+    position: Option<u32>,
+}
+
+/// Changes an article's place in its category.
+///
+/// It changes the published version and the draft at once, and publishes nothing else.
+///
+/// # Errors
+/// Returns 404 `unknown_article` if the article does not exist, 422 `invalid_value` if `position` is too large, and 409
+/// `stale_version` if the article changes during the request.
+#[utoipa::path(
+    put, path = "/v1/admin/tenants/{tenant}/knowledge/articles/{name}/position", tag = "knowledge", request_body = ArticlePositionRequest,
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("name" = String, Path, description = "The name of the article.")),
+    responses((status = 200, body = EditableArticle)),
+    extensions(("x-permission" = json!("content:write")), ("x-audit" = json!("sometimes: change_resources")))
+)]
+async fn set_article_position(
+    State(state): State<AppState>,
+    admin: Administrator,
+    PathParams((tenant, name)): PathParams<(TenantId, String)>,
+    JsonBody(ArticlePositionRequest { position }): JsonBody<ArticlePositionRequest>,
+) -> Reply<EditableArticle> {
+    if position > Some(POSITION_MAX) {
+        let detail = format!("must be at most {POSITION_MAX}");
+        return Err(Problem::invalid("invalid_value", "/position", detail));
+    }
+    let change = |article: &mut Article| article.position = position;
+    amend(&state, admin, tenant, &name, &change).await
 }
 
 /// Deletes an article with its draft, views and feedback.

@@ -16,7 +16,7 @@ use utoipa_axum::router::OpenApiRouter;
 use crate::retrieval::indexer;
 use crate::{
     anonymous_texts, catalog, drafts, editing, embeddings, failed_searches, help_center, images, intents, listing,
-    reading, reasons, retrieval, search_settings, site, views, votes,
+    reading, reasons, retrieval, search_settings, site, suggestions, views, votes,
 };
 
 /// The node feature that provides articles, their search and the help center.
@@ -65,6 +65,7 @@ impl Feature for KnowledgeFeature {
     fn public_routes(&self) -> OpenApiRouter<AppState> {
         reading::routes()
             .merge(votes::routes())
+            .merge(suggestions::routes())
             .merge(retrieval::routes::public())
     }
 

@@ -26,19 +26,21 @@ use engine::http::input::{self, PathParams};
 use engine::service::abuse;
 use engine::service::cpu_slots::CpuSlots;
 use policy::image::InlineImage;
+use protocol::access::{Identity, Permission};
 use routing::ids::TenantId;
 use runtime::budgets::{Budget, address_key};
 use runtime::cache::TtlCache;
+use runtime::clock::now_ms;
 use runtime::metrics;
 use runtime::problem::Problem;
 use serde::Deserialize;
 use url::form_urlencoded;
 
 use self::pages::Pages;
-use crate::catalog::{self, best_language};
+use crate::catalog::{self, Published, best_language};
 use crate::retrieval::{self, Scope, Search};
 use crate::site::{Site, article_path};
-use crate::{failed_searches, images, reasons, views, votes};
+use crate::{editing, failed_searches, images, reasons, views, votes};
 
 const QUERY_MAX_CHARS: usize = 300;
 const RESULTS_MAX: usize = 20;
@@ -137,15 +139,33 @@ async fn open(state: &AppState, target: &Target, uri: &Uri, request: &HeaderMap)
             .unwrap_or_else(|| best_language(&catalog.contents, default)),
     };
     let language = language.to_owned();
-    Ok(Arc::new(Pages {
-        tenant: target.tenant,
-        origin: Arc::clone(&state.public_url),
-        root: "../".repeat(uri.path().matches('/').count().saturating_sub(3)),
-        nonce: format!("{:032x}", rand::random::<u128>()),
-        language,
-        site,
-        catalog,
-    }))
+    Ok(Arc::new(Pages::new(state, target.tenant, uri, site, catalog, language)))
+}
+
+/// Shows an editor the page that an article would have if its draft were published, even while the site is offline.
+async fn preview(state: &AppState, tenant: TenantId, name: &str, request: &Parts) -> Result<Response, Problem> {
+    admit(state, tenant)?;
+    let reads_drafts = |staff: &Identity| staff.has(Permission::ContentWrite) || staff.has(Permission::SettingsRead);
+    (staff_of(state, tenant, request).await?.filter(reads_drafts)).ok_or_else(unknown_page)?;
+    let article = editing::read_latest(state, tenant, name).await?;
+    let wanted = parameter(request.uri.query().unwrap_or_default().as_bytes(), "language").unwrap_or_default();
+    let language = best_language(&article.title, &wanted).to_owned();
+    let site = Site::current(state, tenant).await?;
+    let catalog = catalog::current(state, tenant).await?;
+    let pages = Arc::new(Pages {
+        is_preview: true,
+        ..Pages::new(state, tenant, &request.uri, site, catalog, language)
+    });
+    let draft = Published {
+        name: name.to_owned(),
+        version: 0,
+        updated_at_ms: now_ms(),
+        article,
+    };
+    let shared = Arc::clone(&pages);
+    let html = RENDERING.run(tenant, move || shared.article(&draft, None)).await??;
+    let response = ([(header::CACHE_CONTROL, "private, no-store")], Html(html)).into_response();
+    Ok(respond(state, &pages, Ok(response)))
 }
 
 /// Turns an error into a page of the site, and adds the site's Content Security Policy.
@@ -178,6 +198,10 @@ async fn show(
     if let Some(id) = target.path.strip_prefix("images/") {
         return image(&state, target.tenant, id, &request).await.into_response();
     }
+    if let Some(name) = target.path.strip_prefix("preview/") {
+        let page = Box::pin(preview(&state, target.tenant, name, &request)).await;
+        return page.unwrap_or_else(unbranded_error);
+    }
     match open(&state, &target, &uri, &request.headers).await {
         Ok(pages) => {
             let viewed = viewed_article(&target.path, &uri, &request).map(str::to_owned);
@@ -201,11 +225,11 @@ fn viewed_article<'a>(path: &'a str, uri: &Uri, request: &Parts) -> Option<&'a s
     (request.method == Method::GET && !has_voted && !headers::is_crawler(&request.headers)).then_some(name)
 }
 
-/// Returns whether a request has the session cookie or bearer credential of one of the tenant's staff.
-async fn is_from_staff(state: &AppState, tenant: TenantId, request: &Parts) -> Result<bool, Problem> {
+/// Returns the caller if a request has the session cookie or bearer credential of one of the tenant's staff.
+async fn staff_of(state: &AppState, tenant: TenantId, request: &Parts) -> Result<Option<Identity>, Problem> {
     match authenticate(request, state).await {
-        Ok(identity) => Ok(identity.tenant == tenant && identity.customer().is_none()),
-        Err(problem) if problem.status < 500 => Ok(false),
+        Ok(identity) => Ok((identity.tenant == tenant && identity.customer().is_none()).then_some(identity)),
+        Err(problem) if problem.status < 500 => Ok(None),
         Err(problem) => Err(problem),
     }
 }
@@ -215,7 +239,7 @@ async fn image(state: &AppState, tenant: TenantId, id: &str, request: &Parts) ->
     let is_public = catalog::current(state, tenant).await?.public_images.contains(id);
     let cache_control = if is_public {
         "public, max-age=86400, immutable"
-    } else if is_from_staff(state, tenant, request).await? {
+    } else if staff_of(state, tenant, request).await?.is_some() {
         "private, no-store"
     } else {
         return Err(images::unknown_image());

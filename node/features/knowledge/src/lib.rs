@@ -1,8 +1,8 @@
 //! The knowledge base: articles, retrieval and the public help center.
 //!
 //! A published article is an `article` resource, and each node keeps a [`catalog`] of them in memory. Drafts are records
-//! that only the editing routes read, so no search, bot or page can show one. Markdown files are imported by the web
-//! application, through those routes.
+//! that only editors read, so no search, bot or public page can show one. Markdown files are imported by the web
+//! application, through the editing routes.
 //!
 //! ```
 //! assert_eq!(knowledge::markdown::summary("Returns are **free**.", 80), "Returns are free.");
@@ -39,6 +39,7 @@ mod reasons;
 pub mod retrieval;
 mod search_settings;
 mod site;
+mod suggestions;
 #[cfg(test)]
 mod tests;
 mod views;

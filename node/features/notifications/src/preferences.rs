@@ -109,6 +109,7 @@ impl NotificationEvent {
             | Kind::SwapRequested
             | Kind::SwapProposed
             | Kind::AiApproval
+            | Kind::ArticleSuggested
             | Kind::ReviewDisputed => Self::Approval,
             Kind::RequestApproved
             | Kind::RequestDenied

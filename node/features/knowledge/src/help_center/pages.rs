@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use axum::http::Uri;
+use engine::AppState;
 use routing::ids::TenantId;
 use runtime::problem::Problem;
 use serde_json::{Value, json};
@@ -37,9 +39,31 @@ pub(super) struct Pages {
     pub root: String,
     /// The value that allows the page's style and script elements.
     pub nonce: String,
+    /// Whether an editor is looking at a draft, which takes no votes and has no public URL.
+    pub is_preview: bool,
 }
 
 impl Pages {
+    pub(super) fn new(
+        state: &AppState,
+        tenant: TenantId,
+        uri: &Uri,
+        site: Arc<Site>,
+        catalog: Arc<Catalog>,
+        language: String,
+    ) -> Self {
+        Self {
+            tenant,
+            site,
+            catalog,
+            language,
+            origin: Arc::clone(&state.public_url),
+            root: "../".repeat(uri.path().matches('/').count().saturating_sub(3)),
+            nonce: format!("{:032x}", rand::random::<u128>()),
+            is_preview: false,
+        }
+    }
+
     /// Returns the relative URL of `path`, which is empty for the home page and otherwise starts with a slash.
     pub(super) fn link(&self, path: &str) -> String {
         self.link_in(&self.language, path)
@@ -209,8 +233,10 @@ impl Pages {
             "related": related,
             "voted": voted,
             "reason_max": reasons::TEXT_MAX_CHARS,
+            "is_preview": self.is_preview,
         });
-        self.layout(page, Some(&path), |language| article.title.contains_key(language))
+        let canonical = (!self.is_preview).then_some(path.as_str());
+        self.layout(page, canonical, |language| article.title.contains_key(language))
     }
 
     /// Returns up to `limit` articles that match a search, each with the language in which to show it.

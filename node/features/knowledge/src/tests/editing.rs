@@ -108,3 +108,65 @@ async fn the_catalog_reads_only_what_changed() {
     assert_eq!(after.articles["c"].article.title["en"], "New");
     assert!(Arc::ptr_eq(&before.articles["d"], &after.articles["d"]));
 }
+
+#[tokio::test]
+async fn moving_an_article_keeps_its_draft_unpublished_and_publishable() {
+    let node = node().await;
+    put(
+        &node,
+        "article_category",
+        "orders",
+        json!({ "title": { "en": "Orders" } }),
+    )
+    .await;
+    put(&node, "article", "returns", article("Returns", "30 days")).await;
+    let seen = admin(&node, "GET", ARTICLE, None).await.ok();
+    save(&node, &seen, article("Returns", "60 days")).await.ok();
+    let set = async |field: &str, body: Value| admin(&node, "PUT", &format!("{ARTICLE}/{field}"), Some(body)).await;
+    let missing = set("category", json!({ "category": "nowhere" })).await;
+    assert_eq!(missing.problem(), (404, "unknown_resource"));
+    set("category", json!({ "category": "orders" })).await.ok();
+    let moved = set("position", json!({ "position": 2 })).await.ok();
+
+    let catalog = catalog::refresh(&node.state, OWN_TENANT).await.unwrap();
+    let live = &catalog.articles["returns"].article;
+    assert_eq!((live.category.as_deref(), live.position), (Some("orders"), Some(2)));
+    assert_eq!(live.text["en"], "30 days");
+    let published = publish(&node, &moved).await.ok();
+    assert_eq!(published["article"]["text"]["en"], "60 days");
+    assert_eq!(published["article"]["position"], 2);
+
+    save(&node, &published, article("Returns", "90 days")).await.ok();
+    put(&node, "article", "returns", article("Returns", "from a tenant file")).await;
+    let outdated = set("position", json!({ "position": 3 })).await.ok();
+    assert_eq!(publish(&node, &outdated).await.problem(), (409, "stale_version"));
+}
+
+#[tokio::test]
+async fn an_agent_suggests_a_draft_without_replacing_an_article() {
+    use engine::notifications::{NotificationKind, OUTBOX, Recipients};
+    use engine::service::records::KeyRange;
+    use protocol::access::Permission;
+
+    let (node, aiko) = (node().await, agent("aiko"));
+    put(&node, "article", "returns", article("Returns", "30 days")).await;
+    let suggest = async |token: &str, text: &str| {
+        let body = json!({ "language": "en", "title": "Returns?", "text": text });
+        node.post("/v1/articles/drafts", token, body).await
+    };
+    assert_eq!(suggest(&customer("ann"), "Never").await.status, 403);
+    assert_eq!(suggest(&aiko, " ").await.problem(), (422, "invalid_value"));
+    for (text, name) in [("A week", "returns-2"), ("A week", "returns-2"), ("A day", "returns-3")] {
+        assert_eq!(suggest(&aiko, text).await.ok()["name"], name);
+    }
+    assert_eq!(admin(&node, "GET", ARTICLE, None).await.ok()["draft_version"], 0);
+    assert_eq!(node.get("/v1/articles/returns-2/content", &aiko).await.status, 404);
+
+    let store = node.state.records(OWN_TENANT);
+    let notices = store.all(OUTBOX, KeyRange::all()).await.unwrap();
+    assert_eq!(notices.len(), 2);
+    for notice in notices.into_iter().map(|record| record.value) {
+        assert_eq!(notice.kind, NotificationKind::ArticleSuggested);
+        assert_eq!(notice.recipients, Recipients::Permission(Permission::ContentWrite));
+    }
+}

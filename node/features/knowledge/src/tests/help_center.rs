@@ -281,3 +281,25 @@ async fn reasons_are_masked_limited_and_expire() {
     crate::reasons::expire(&node.state, OWN_TENANT, u64::MAX).await.unwrap();
     assert!(reasons(&node).await.is_empty());
 }
+
+#[tokio::test]
+async fn only_an_editor_previews_a_draft_even_while_the_site_is_offline() {
+    let node = node().await;
+    let site = router(&node.state);
+    let draft = json!({ "article": article("Gifts", "Wrapping is **free**."), "draft_version": 0, "base_version": 0 });
+    admin(&node, "PUT", "knowledge/articles/gifts/draft", Some(draft))
+        .await
+        .ok();
+    let path = format!("/help/{OWN_TENANT}/preview/gifts?language=ja");
+    let open = async |token: Option<&str>| TestNode::send(&site, TestNode::request("GET", &path, token, None)).await;
+    let foreign = testing::token(testing::OTHER_TENANT, protocol::token::Role::Supervisor, "sue");
+    assert_eq!(open(None).await.status, 404);
+    for token in [testing::customer("ann"), testing::agent("aiko"), foreign] {
+        assert_eq!(open(Some(token.as_str())).await.status, 404);
+    }
+    let editor = testing::supervisor();
+    let page = open(Some(editor.as_str())).await;
+    assert!(page.text.contains("<strong>free</strong>"), "{}", page.text);
+    assert!(page.text.contains("noindex") && page.text.contains(r#"value="yes" disabled"#));
+    assert_eq!(page.header("cache-control"), Some("private, no-store"));
+}

@@ -1,0 +1,138 @@
+//! The route with which an agent who cannot edit articles hands a new draft to the editors.
+
+use axum::Json;
+use axum::extract::State;
+use engine::http::caller::Caller;
+use engine::http::input::JsonBody;
+use engine::notifications::{Notice, NotificationKind, Recipients};
+use engine::service::records::retry_on_conflict;
+use engine::{AppState, Reply, routes};
+use policy::resources::{Article, Resource};
+use protocol::access::{Identity, Permission};
+use routing::limits::NAME_MAX_BYTES;
+use runtime::problem::Problem;
+use serde::{Deserialize, Serialize};
+use url::form_urlencoded;
+use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+
+use crate::drafts::{self, DRAFTS, Draft};
+
+/// The number of articles whose names may derive from the same title.
+const NAMESAKES_MAX: usize = 50;
+const TITLE_MAX_CHARS: usize = 200;
+const TEXT_MAX_CHARS: usize = 20_000;
+
+pub(crate) fn routes() -> OpenApiRouter<AppState> {
+    OpenApiRouter::new().routes(routes!(suggest_article))
+}
+
+/// An article for the editors to review.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct ArticleSuggestionRequest {
+    /// The language code of the title and the text.
+    #[schema(example = "en")]
+    language: String,
+    /// The title.
+    #[schema(min_length = 1, max_length = 200)]
+    title: String,
+    /// The body, as Markdown. Erasing a contact does not change it, so leave out customers' details.
+    #[schema(min_length = 1, max_length = 20_000)]
+    text: String,
+}
+
+/// The draft that a suggestion has become.
+#[derive(Debug, Serialize, ToSchema)]
+struct SuggestedArticle {
+    /// The name of the article, which derives from its title.
+    name: String,
+}
+
+/// Returns the words of a title, joined by hyphens. It leaves room for a number within the limit of a name.
+fn slug(title: &str) -> String {
+    let title = title.to_lowercase();
+    let words = title.split(|c: char| !c.is_alphanumeric());
+    let slug = Vec::from_iter(words.filter(|word| !word.is_empty())).join("-");
+    match slug.is_empty() {
+        true => "untitled".to_owned(),
+        false => slug[..slug.floor_char_boundary(NAME_MAX_BYTES - 8)].to_owned(),
+    }
+}
+
+/// Stores `draft` under the first free name and notifies the editors, unless an earlier attempt has done so.
+async fn store(state: &AppState, by: &Identity, title: &str, draft: &Draft) -> Result<String, Problem> {
+    let (records, stem) = (state.records(by.tenant), slug(title));
+    for number in 1..=NAMESAKES_MAX {
+        let name = match number {
+            1 => stem.clone(),
+            _ => format!("{stem}-{number}"),
+        };
+        match records.get(DRAFTS, &name).await? {
+            Some(stored) if stored.value.article == draft.article => return Ok(name),
+            Some(_) => continue,
+            None => {}
+        }
+        if state.resource::<Article>(by.tenant, &name).await?.is_some() {
+            continue;
+        }
+        let encoded = String::from_iter(form_urlencoded::byte_serialize(name.as_bytes()));
+        let editors = Recipients::Permission(Permission::ContentWrite);
+        let notice = Notice {
+            by: by.agent(),
+            reference: name.clone(),
+            detail: Some(title.to_owned()),
+            path: Some(format!("/knowledge/articles/edit?name={encoded}")),
+            ..Notice::new(editors, NotificationKind::ArticleSuggested)
+        };
+        let mut batch = drafts::replace(&name, 0, Some(draft));
+        notice.add_to(&mut batch);
+        records.commit(batch).await?;
+        return Ok(name);
+    }
+    let detail = "too many articles have this title; choose another one";
+    Err(Problem::invalid("invalid_value", "/title", detail))
+}
+
+/// Suggests a new article.
+///
+/// It is saved as a draft, and the members with `content:write` are notified. It never changes an existing article.
+/// Repeating the request returns the same draft, until an editor changes it.
+///
+/// # Errors
+/// Returns 422 `invalid_value` if the title or the text is empty or too long, or if `language` is not a language code.
+#[utoipa::path(
+    post, path = "/v1/articles/drafts", tag = "knowledge", request_body = ArticleSuggestionRequest,
+    responses((status = 200, body = SuggestedArticle)),
+    extensions(("x-permission" = json!("conversations:handle | content:write")), ("x-audit" = json!("none")))
+)]
+async fn suggest_article(
+    State(state): State<AppState>,
+    Caller(identity): Caller,
+    JsonBody(request): JsonBody<ArticleSuggestionRequest>,
+) -> Reply<SuggestedArticle> {
+    let title = request.title.trim();
+    for (pointer, value, max) in [
+        ("/title", title, TITLE_MAX_CHARS),
+        ("/text", request.text.trim(), TEXT_MAX_CHARS),
+    ] {
+        if !(1..=max).contains(&value.chars().count()) {
+            let detail = format!("must have 1 to {max} characters");
+            return Err(Problem::invalid("invalid_value", pointer, detail));
+        }
+    }
+    let article = Article {
+        title: [(request.language.clone(), title.to_owned())].into(),
+        text: [(request.language.clone(), request.text.clone())].into(),
+        ..Article::default()
+    };
+    if let Some((_, detail)) = article.validation_error() {
+        return Err(Problem::invalid("invalid_value", "/language", detail));
+    }
+    let draft = Draft {
+        article,
+        base_version: 0,
+    };
+    let name = retry_on_conflict(|| store(&state, &identity, title, &draft)).await?;
+    Ok(Json(SuggestedArticle { name }))
+}

@@ -3,7 +3,7 @@ import { ArrowDown, ArrowUp } from "lucide-react";
 import { type ReactNode, useState } from "react";
 import { Link, useFilter } from "react-aria-components";
 import { t } from "@/i18n";
-import { Button, SearchField, Table } from "@/ui";
+import { Button, Checkbox, SearchField, Table } from "@/ui";
 import styles from "./ItemTable.module.css";
 import { Hint } from "./layout";
 
@@ -28,13 +28,16 @@ interface ItemTableProps<Row> {
   /** Adds a search box to a long list. */
   searchText?: (item: Row) => string;
   empty?: ReactNode;
+  /** Adds a checkbox to each row. `keys` are the `rowKey`s of the selected rows. */
+  selection?: { keys: string[]; onChange: (keys: string[]) => void; labelOf: (item: Row) => string };
 }
 
 const SEARCH_FROM = 8;
 const PAGE_SIZE = 100;
 
 /** A bordered list of items. */
-export function ItemTable<Row>({ label, items, rowKey, columns, href, searchText, empty }: ItemTableProps<Row>) {
+export function ItemTable<Row>(props: ItemTableProps<Row>) {
+  const { label, items, rowKey, columns, href, searchText, empty, selection } = props;
   const [search, setSearch] = useState("");
   const [limit, setLimit] = useState(PAGE_SIZE);
   const { contains } = useFilter({ sensitivity: "base" });
@@ -45,6 +48,20 @@ export function ItemTable<Row>({ label, items, rowKey, columns, href, searchText
   const matches = searchText && search ? items.filter((item) => contains(searchText(item), search.trim())) : items;
   const classOf = (column: Column<Row>) =>
     clsx(column.isSecondary && styles.secondary, column.isCompact && styles.compact);
+  function checkbox(rows: readonly Row[], name: string) {
+    if (!selection) return null;
+    const own = rows.map((item) => String(rowKey(item)));
+    const others = selection.keys.filter((key) => !own.includes(key));
+    const count = selection.keys.length - others.length;
+    return (
+      <Checkbox
+        aria-label={name}
+        isSelected={count > 0 && count === own.length}
+        isIndeterminate={count > 0 && count < own.length}
+        onChange={(isOn) => selection.onChange(isOn ? [...others, ...own] : others)}
+      />
+    );
+  }
   return (
     <>
       {searchText && (items.length >= SEARCH_FROM || search) && (
@@ -59,6 +76,11 @@ export function ItemTable<Row>({ label, items, rowKey, columns, href, searchText
       <Table label={label} className={styles.frame}>
         <thead>
           <tr>
+            {selection && (
+              <th scope="col" className={styles.compact}>
+                {checkbox(matches.slice(0, limit), t("settings.selectAll"))}
+              </th>
+            )}
             {columns.map((column) => (
               <th key={column.label} scope="col" className={classOf(column)} aria-sort={column.sort?.direction}>
                 {column.sort ? (
@@ -76,6 +98,11 @@ export function ItemTable<Row>({ label, items, rowKey, columns, href, searchText
         <tbody>
           {matches.slice(0, limit).map((item) => (
             <tr key={rowKey(item)}>
+              {selection && (
+                <td className={styles.select}>
+                  {checkbox([item], t("settings.selectRow", { name: selection.labelOf(item) }))}
+                </td>
+              )}
               {columns.map((column, index) => (
                 <td key={column.label} className={classOf(column)}>
                   {index === 0 && href?.(item) ? (
@@ -91,7 +118,7 @@ export function ItemTable<Row>({ label, items, rowKey, columns, href, searchText
           ))}
           {!matches.length && (
             <tr>
-              <td colSpan={columns.length}>{t("common.noResults")}</td>
+              <td colSpan={columns.length + (selection ? 1 : 0)}>{t("common.noResults")}</td>
             </tr>
           )}
         </tbody>

@@ -29,9 +29,13 @@ import {
   Select,
   useIsPhone,
 } from "@/ui";
+import { BulkActions } from "./BulkActions";
 import styles from "./Knowledge.module.css";
-import { ARTICLES_PATH, listArticles, useCategoryOptions, useHelpCenter } from "./queries";
+import { ARTICLES_PATH } from "./links";
+import { listArticles, useCategoryOptions, useHelpCenter } from "./queries";
+import { ReorderArticles, ReorderButton, useIsReordering } from "./Reorder";
 import { StatusBadge } from "./StatusBadge";
+import { SuggestDialog } from "./SuggestDialog";
 
 const EditorPage = lazyPage(() => import("./editor/EditorPage"), "EditorPage");
 const Library = lazyPage(() => import("./Library"), "Library");
@@ -41,8 +45,16 @@ const PAGE_SIZE = 50;
 
 export function ArticlesPage() {
   const { segments, search } = usePageLocation();
-  if (!useCan("content:write", "settings:read")) return <Library />;
-  return segments.length ? <EditorPage key={String(search)} /> : <ArticleList />;
+  const canWrite = useCan("content:write");
+  const seesDrafts = useCan("content:write", "settings:read");
+  const isSuggesting = useCan("conversations:handle") && !canWrite && segments[0] === "new";
+  if (seesDrafts && segments.length && !isSuggesting) return <EditorPage key={String(search)} />;
+  return (
+    <>
+      {seesDrafts ? <ArticleList /> : <Library />}
+      {isSuggesting && <SuggestDialog />}
+    </>
+  );
 }
 
 function Votes({ helped, did_not_help }: Schemas["ArticleVotes"]) {
@@ -58,6 +70,7 @@ function Votes({ helped, did_not_help }: Schemas["ArticleVotes"]) {
 function HeaderActions() {
   const site = useHelpCenter().data;
   const canWrite = useCan("content:write");
+  const canSuggest = useCan("conversations:handle");
   const canReport = useCan("reports:read");
   const isPhone = useIsPhone();
   return (
@@ -72,9 +85,10 @@ function HeaderActions() {
           {t("knowledge.site.open")}
         </LinkButton>
       )}
-      {canWrite && (
+      <ReorderButton />
+      {(canWrite || canSuggest) && (
         <LinkButton variant="primary" icon={Plus} href={`${ARTICLES_PATH}/new`}>
-          {t("knowledge.new")}
+          {t(canWrite ? "knowledge.new" : "knowledge.suggest")}
         </LinkButton>
       )}
     </>
@@ -85,6 +99,9 @@ function ArticleList() {
   const { search, title } = usePageLocation();
   const navigate = useNavigate();
   const categories = useCategoryOptions();
+  const canWrite = useCan("content:write");
+  const isReordering = useIsReordering();
+  const [selected, setSelected] = useState<string[]>([]);
   const [q, setText] = useState(search.get("q") ?? "");
   const view = VIEWS.find((view) => view === search.get("view"));
   const category = search.get("category") ?? undefined;
@@ -99,6 +116,7 @@ function ArticleList() {
   });
 
   function show(changes: Record<string, string | number>) {
+    setSelected([]);
     const next = Object.entries({ q, view, category, sort, order, ...changes }).flatMap(([key, value]) =>
       value ? [[key, String(value)]] : [],
     );
@@ -146,11 +164,19 @@ function ArticleList() {
       <Loaded query={query}>
         {({ articles, total, next_cursor }) => (
           <>
+            {canWrite && articles.length > 0 && (
+              <BulkActions articles={articles.filter(({ name }) => selected.includes(name))} onDone={setSelected} />
+            )}
             <ItemTable
               label={title}
               items={articles}
               rowKey={({ name }) => name}
               href={({ name }) => editPath(ARTICLES_PATH, name)}
+              selection={
+                canWrite
+                  ? { keys: selected, onChange: setSelected, labelOf: (row) => localized(row.title) || row.name }
+                  : undefined
+              }
               empty={search.size ? t("common.noResults") : empty}
               columns={[
                 { label: t("schema.title"), cell: (row) => localized(row.title) || row.name },
@@ -210,6 +236,7 @@ function ArticleList() {
           </>
         )}
       </Loaded>
+      {isReordering && <ReorderArticles category={category} />}
     </SettingsPage>
   );
 }

@@ -1,12 +1,13 @@
-import { Excerpt, LocalizedField, localized, NumberField, ResourcePage } from "@/forms";
+import { Excerpt, LocalizedField, localized, ResourcePage } from "@/forms";
 import { t } from "@/i18n";
 import { Card, formatNumber } from "@/ui";
+import { byPosition } from "./order";
 import { useHelpCenter } from "./queries";
-
-const LAST = Number.MAX_SAFE_INTEGER;
+import { ReorderButton, ReorderCategories, useIsReordering } from "./Reorder";
 
 export function CategoriesPage() {
   const counts = useHelpCenter().data?.categories;
+  const isReordering = useIsReordering();
   return (
     <ResourcePage
       kind="article_category"
@@ -15,7 +16,9 @@ export function CategoriesPage() {
       titleOf={({ title }) => localized(title)}
       initial={{ title: {} }}
       validate={({ title }) => ({ "/title": !localized(title) && t("settings.required") })}
-      sort={(a, b) => (a.resource.position ?? LAST) - (b.resource.position ?? LAST)}
+      sort={(a, b) => byPosition(a.resource, b.resource)}
+      actions={<ReorderButton />}
+      below={isReordering && <ReorderCategories />}
       columns={[
         {
           label: t("knowledge.description"),
@@ -34,12 +37,6 @@ export function CategoriesPage() {
         <Card>
           <LocalizedField label={t("schema.title")} {...form.field("title")} />
           <LocalizedField label={t("knowledge.description")} {...form.field("description")} />
-          <NumberField
-            label={t("knowledge.position")}
-            description={t("knowledge.position.hint")}
-            min={0}
-            {...form.field("position")}
-          />
         </Card>
       )}
     </ResourcePage>

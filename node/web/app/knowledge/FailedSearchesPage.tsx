@@ -6,7 +6,8 @@ import { Hint, ItemTable, inWorkspace, Loaded, SettingsPage, usePageLocation } f
 import { t } from "@/i18n";
 import { EmptyState, formatNumber, LinkButton, Select } from "@/ui";
 import styles from "./Knowledge.module.css";
-import { ARTICLES_PATH, KNOWLEDGE } from "./queries";
+import { ARTICLES_PATH } from "./links";
+import { KNOWLEDGE } from "./queries";
 
 const PERIODS = [7, 30, 90];
 

@@ -1,6 +1,6 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useInfiniteQuery, useQuery } from "@tanstack/react-query";
-import { BookOpen, ExternalLink, Link, Printer, SearchX } from "lucide-react";
+import { BookOpen, ExternalLink, Link, Plus, Printer, SearchX } from "lucide-react";
 import { useState } from "react";
 import { useDebounced } from "@/conversation/useDebounced";
 import { api, keys, unwrap } from "@/data";
@@ -8,7 +8,7 @@ import { editPath, Hint, ItemTable, Loaded, localized, SettingsPage, usePageLoca
 import { language, t } from "@/i18n";
 import { Badge, Button, copyText, EmptyState, IconButton, LinkButton, printPage, SearchField } from "@/ui";
 import { ArticleBody, useArticleContent } from "./ArticleReader";
-import { ARTICLES_PATH, staffUrl } from "./queries";
+import { ARTICLES_PATH, staffUrl } from "./links";
 
 interface Row {
   name: string;
@@ -81,8 +81,13 @@ function ArticleList() {
   ) : (
     <EmptyState icon={BookOpen} title={t("knowledge.empty")} description={t("knowledge.library.empty")} />
   );
+  const suggest = (
+    <LinkButton variant="primary" icon={Plus} href={`${ARTICLES_PATH}/new`}>
+      {t("knowledge.suggest")}
+    </LinkButton>
+  );
   return (
-    <SettingsPage>
+    <SettingsPage actions={suggest}>
       <SearchField
         aria-label={t("panel.articles.search")}
         placeholder={t("panel.articles.search")}

@@ -1,14 +1,13 @@
 import type { paths, Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { ApiError, api, errorMessage, keys, unwrap } from "@/data";
-import { editPath, fieldProblems, inWorkspace, localized, useResourceList } from "@/forms";
+import { fieldProblems, inWorkspace, localized, useResourceList } from "@/forms";
 import { t } from "@/i18n";
 
 export type Article = Schemas["Article"];
 export type Editable = Schemas["EditableArticle"];
 type Versions = Pick<Editable, "draft_version" | "base_version">;
 
-export const ARTICLES_PATH = "/knowledge/articles";
 export const KNOWLEDGE = "/v1/admin/tenants/{tenant}/knowledge";
 const ARTICLE = `${KNOWLEDGE}/articles/{name}` as const;
 
@@ -23,9 +22,6 @@ export const UNSAVED: Editable = {
   is_public: false,
   votes: { helped: 0, did_not_help: 0 },
 };
-
-/** Returns the URL at which any member reads or edits an article. */
-export const staffUrl = (name: string) => location.origin + editPath(ARTICLES_PATH, name);
 
 export const listArticles = (query: ListQuery) =>
   unwrap(api.GET(`${KNOWLEDGE}/articles`, { params: { ...inWorkspace().params, query } }));
@@ -49,6 +45,16 @@ export const publishDraft = (name: string, { draft_version }: Versions) =>
 export const discardDraft = (name: string) => unwrap(api.DELETE(`${ARTICLE}/draft`, inWorkspace({ name })));
 export const unpublishArticle = (name: string) => unwrap(api.POST(`${ARTICLE}/unpublish`, inWorkspace({ name })));
 export const deleteArticle = (name: string) => unwrap(api.DELETE(ARTICLE, inWorkspace({ name })));
+
+export const moveArticle = (name: string, category?: string) =>
+  unwrap(api.PUT(`${ARTICLE}/category`, { ...inWorkspace({ name }), body: { category } }));
+
+export const placeArticle = (name: string, position?: number) =>
+  unwrap(api.PUT(`${ARTICLE}/position`, { ...inWorkspace({ name }), body: { position } }));
+
+/** Returns the first language in which an article lacks a title or a text. */
+export const incompleteLanguage = ({ title, text }: Article) =>
+  Object.keys(title).find((code) => !title[code]?.trim() || !text[code]?.trim());
 
 export const listReasons = (name: string) => unwrap(api.GET(`${ARTICLE}/reasons`, inWorkspace({ name })));
 

@@ -20,14 +20,15 @@ export const SaveAsCanned = createContext<((message: SentMessage) => void) | und
 
 function SaveAsArticle({ body }: { body: Parameters<typeof parseBody>[0] }) {
   const navigate = useNavigate();
-  if (!useCan("content:write")) return null;
+  const canWrite = useCan("content:write");
+  if (!useCan("content:write", "conversations:handle")) return null;
   function open() {
     prefill.text = parseBody(body).text;
     void navigate({ href: "/knowledge/articles/new?from=message" });
   }
   return (
     <MenuItem icon={FilePlus} onAction={open}>
-      {t("conversation.saveAsArticle")}
+      {t(canWrite ? "conversation.saveAsArticle" : "conversation.suggestArticle")}
     </MenuItem>
   );
 }

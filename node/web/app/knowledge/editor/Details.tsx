@@ -2,17 +2,7 @@ import { useQuery } from "@tanstack/react-query";
 import { ExternalLink, Globe, Link } from "lucide-react";
 import { useState } from "react";
 import { errorMessage, useCan } from "@/data";
-import {
-  Actions,
-  Advanced,
-  ChoiceField,
-  changeResources,
-  Hint,
-  ListField,
-  Loaded,
-  NumberField,
-  uniqueName,
-} from "@/forms";
+import { Actions, Advanced, ChoiceField, changeResources, Hint, ListField, Loaded, uniqueName } from "@/forms";
 import { t } from "@/i18n";
 import {
   Button,
@@ -29,7 +19,8 @@ import {
   toast,
 } from "@/ui";
 import styles from "../Knowledge.module.css";
-import { listReasons, staffUrl, useCategoryOptions, useHelpCenter } from "../queries";
+import { staffUrl } from "../links";
+import { listReasons, useCategoryOptions, useHelpCenter } from "../queries";
 import { StatusBadge } from "../StatusBadge";
 import type { Draft } from "./useDraft";
 
@@ -167,15 +158,6 @@ export function Details(props: DetailsProps) {
             isDisabled={isReadOnly}
             value={article.keywords}
             onChange={(keywords) => edit(() => ({ keywords }))}
-          />
-          <NumberField
-            label={t("knowledge.position")}
-            description={t("knowledge.position.hint")}
-            min={0}
-            max={1_000_000}
-            isDisabled={isReadOnly}
-            value={article.position}
-            onChange={(position) => edit(() => ({ position }))}
           />
         </Advanced>
       </Card>

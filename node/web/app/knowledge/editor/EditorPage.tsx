@@ -1,6 +1,6 @@
 import { useMutation, useQuery } from "@tanstack/react-query";
 import { useBlocker, useNavigate } from "@tanstack/react-router";
-import { Ellipsis, EyeOff, FileQuestion, Printer, Trash2, Undo2 } from "lucide-react";
+import { Copy, Ellipsis, Eye, EyeOff, FileQuestion, Printer, Trash2, Undo2 } from "lucide-react";
 import { useEffect, useState } from "react";
 import { queryClient, useCan } from "@/data";
 import {
@@ -17,14 +17,26 @@ import {
 } from "@/forms";
 import { t, language as userLanguage } from "@/i18n";
 import { useCommands } from "@/navigation/commands";
-import { Banner, Button, EmptyState, IconButton, Menu, MenuItem, MenuTrigger, printPage, toast } from "@/ui";
+import {
+  Banner,
+  Button,
+  EmptyState,
+  IconButton,
+  Menu,
+  MenuItem,
+  MenuTrigger,
+  printPage,
+  toast,
+  useIsPhone,
+} from "@/ui";
+import { ARTICLES_PATH, previewUrl } from "../links";
 import { prefill } from "../prefill";
 import {
-  ARTICLES_PATH,
   deleteArticle,
   discardDraft,
   type Editable,
   findArticle,
+  incompleteLanguage,
   publishDraft,
   saveError,
   UNSAVED,
@@ -37,20 +49,27 @@ import { useDraft } from "./useDraft";
 
 const articleKey = (name: string) => ["editable-article", name];
 
-/** The pages `edit?name=NAME` and `new`. The latter accepts `title`, `language`, `from`, and `questions` with one per line. */
+/** Returns an unsaved copy. Its title can still be changed before it becomes the permanent URL. */
+function copyOf({ article: { position: _, ...article } }: Editable): Editable {
+  const titles = Object.entries(article.title).map(([code, title]) => [code, t("knowledge.copyOf", { title })]);
+  return { ...UNSAVED, article: { ...article, title: Object.fromEntries(titles) } };
+}
+
+/** The pages `edit?name=NAME` and `new`. The latter accepts `copy=NAME`, or `title`, `language`, `from`, and `questions` with one per line. */
 export function EditorPage() {
   const { search } = usePageLocation();
   const name = search.get("name") ?? "";
   const language = search.get("language") || userLanguage;
+  const source = name || (search.get("copy") ?? "");
   // The editor owns the content once it has loaded.
   const query = useQuery({
-    queryKey: articleKey(name),
-    queryFn: () => findArticle(name),
-    enabled: Boolean(name),
+    queryKey: name ? articleKey(name) : ["copied-article", source],
+    queryFn: () => findArticle(source),
+    enabled: Boolean(source),
     staleTime: "static",
     gcTime: 0,
   });
-  if (!name) {
+  if (!source) {
     const questions = search.get("questions")?.split("\n");
     const article = {
       title: { [language]: search.get("title") ?? "" },
@@ -59,7 +78,7 @@ export function EditorPage() {
     };
     return <Editor name="" stored={{ ...UNSAVED, article }} language={language} />;
   }
-  if (query.data) return <Editor name={name} stored={query.data} language={language} />;
+  if (query.data) return <Editor name={name} stored={name ? query.data : copyOf(query.data)} language={language} />;
   return (
     <SettingsPage back={ARTICLES_PATH}>
       <Loaded query={query}>{() => <EmptyState icon={FileQuestion} title={t("knowledge.missing")} />}</Loaded>
@@ -72,12 +91,12 @@ function Editor(props: { name: string; stored: Editable; language: string }) {
   const { name, article, stored, edited } = draft;
   const canEdit = useCan("content:write");
   const navigate = useNavigate();
+  const isPhone = useIsPhone();
   const [dialog, ask] = useConfirm();
   const [selected, setLanguage] = useState(props.language);
   const [uploads, setUploads] = useState(0);
   const language = selected in article.title ? selected : (Object.keys(article.title)[0] ?? selected);
   const [refused, setRefused] = useState<string>();
-  const isIncomplete = (code: string) => !article.title[code]?.trim() || !article.text[code]?.trim();
   const isPublished = stored.published_version > 0;
   const hasChanges = !isPublished || stored.draft_version > 0 || Boolean(edited);
   const { mutate: run, isPending } = useMutation({
@@ -108,26 +127,43 @@ function Editor(props: { name: string; stored: Editable; language: string }) {
     },
   });
 
+  // The title becomes the article's permanent URL.
+  const canSave = Boolean(name || (article.title.en || localized(article.title)).trim());
   async function save() {
-    // The title becomes the article's permanent URL.
-    if (name || (article.title.en || localized(article.title)).trim()) await draft.save();
+    if (canSave) await draft.save();
     else toast(t("knowledge.needsTitle"));
   }
+
+  function preview() {
+    if (!canSave) return toast(t("knowledge.needsTitle"));
+    // A browser allows a new tab only during the click.
+    const tab = window.open();
+    run(async () => {
+      await draft.save().catch((error) => {
+        tab?.close();
+        throw error;
+      });
+      tab?.location.replace(previewUrl(draft.store.getState().name, language));
+    });
+  }
+
+  const duplicate = () => navigate({ href: `${ARTICLES_PATH}/new?${new URLSearchParams({ copy: name, language })}` });
+  const group = t("shell.group.general");
   useCommands(
-    [
-      {
-        id: "article.save",
-        label: t("knowledge.saveDraft"),
-        group: t("shell.group.general"),
-        shortcut: "mod+s",
-        run: () => run(save),
-      },
-    ],
+    [{ id: "article.save", label: t("knowledge.saveDraft"), group, shortcut: "mod+s", run: () => run(save) }],
     canEdit,
+  );
+  useCommands(
+    [{ id: "article.preview", label: t("knowledge.preview.command"), group, icon: Eye, run: preview }],
+    !article.internal,
+  );
+  useCommands(
+    [{ id: "article.duplicate", label: t("knowledge.duplicate.command"), group, icon: Copy, run: duplicate }],
+    canEdit && Boolean(name),
   );
 
   async function publish() {
-    const code = Object.keys(article.title).find(isIncomplete);
+    const code = incompleteLanguage(article);
     setRefused(code);
     if (code) return setLanguage(code);
     await draft.saveAnd(publishDraft);
@@ -164,6 +200,16 @@ function Editor(props: { name: string; stored: Editable; language: string }) {
             <MenuItem icon={Printer} onAction={() => printPage()}>
               {t("ui.print")}
             </MenuItem>
+            {isPhone && !article.internal && (
+              <MenuItem icon={Eye} onAction={preview}>
+                {t("knowledge.preview")}
+              </MenuItem>
+            )}
+            {canEdit && (
+              <MenuItem icon={Copy} onAction={duplicate}>
+                {t("settings.duplicate")}
+              </MenuItem>
+            )}
             {canEdit && isPublished && hasChanges && (
               <MenuItem icon={Undo2} onAction={() => run(discard)}>
                 {t("knowledge.discard")}
@@ -181,6 +227,11 @@ function Editor(props: { name: string; stored: Editable; language: string }) {
             )}
           </Menu>
         </MenuTrigger>
+      )}
+      {!isPhone && !article.internal && (
+        <Button icon={Eye} isDisabled={isBusy} onPress={preview}>
+          {t("knowledge.preview")}
+        </Button>
       )}
       {canEdit && !name && (
         <Button isDisabled={isBusy} onPress={() => run(save)}>
@@ -224,7 +275,7 @@ function Editor(props: { name: string; stored: Editable; language: string }) {
           {saveError(draft.error, article)}
         </Banner>
       )}
-      {refused === language && isIncomplete(language) && (
+      {refused === language && incompleteLanguage(article) === language && (
         <Banner tone="danger">{t("knowledge.incomplete", { language: languageName(language) })}</Banner>
       )}
       <Translations

@@ -8,7 +8,7 @@ import { Actions, COMMON_LANGUAGES, editPath, Hint, ItemTable, languageName, Set
 import { language, t } from "@/i18n";
 import { Badge, Banner, Button, Card, Checkbox, Progress, Select } from "@/ui";
 import styles from "../Knowledge.module.css";
-import { ARTICLES_PATH } from "../queries";
+import { ARTICLES_PATH } from "../links";
 import { byPath, type ImportOptions, importFiles, type Outcome } from "./importFiles";
 import { MARKDOWN_FILE } from "./source";
 

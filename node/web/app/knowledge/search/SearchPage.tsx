@@ -6,7 +6,7 @@ import { Excerpt, editPath, Hint, ItemTable, inWorkspace, Loaded, SettingsPage }
 import { t } from "@/i18n";
 import { TestField } from "@/settings/knowledge/TestField";
 import { Badge, Banner, Card, formatNumber, LinkButton, Progress } from "@/ui";
-import { ARTICLES_PATH } from "../queries";
+import { ARTICLES_PATH } from "../links";
 
 type Status = Schemas["ArticleIndexStatus"];
 

@@ -1,6 +1,7 @@
 import type { Permission } from "@kaiwa/sdk";
 import {
   Activity,
+  ArrowUpDown,
   Bell,
   Bot,
   CalendarClock,
@@ -8,6 +9,7 @@ import {
   ClipboardCheck,
   Clock,
   Coins,
+  FilePlus,
   Grid3x3,
   Layers,
   LayoutDashboard,
@@ -45,6 +47,9 @@ type Row = [id: Suffix<MessageKey, "finder.page.">, href: string, LucideIcon, tr
 /** The settings and reports that are part of other screens. The user needs all of the permissions. */
 const ELSEWHERE: Row[] = [
   ["contact-import", "/contacts", Upload, "shell.nav.contacts", ["contacts:write", "contacts:merge"]],
+  ["write-article", "/knowledge/articles/new", FilePlus, "shell.nav.knowledge", ["conversations:handle"]],
+  ["article-order", "/knowledge/articles?reorder=yes", ArrowUpDown, "shell.nav.knowledge", ["content:write"]],
+  ["category-order", "/knowledge/categories?reorder=yes", ArrowUpDown, "shell.nav.knowledge", ["content:write"]],
   ["schedules", "/reports/schedules", CalendarClock, "shell.nav.reports", ["reports:read", "settings:read"]],
   ["costs", "/reports/costs", Coins, "shell.nav.reports", ["reports:read", "settings:read"]],
   ["busiest-times", "/reports/busiest-times", Grid3x3, "shell.nav.reports", ["reports:read"]],

@@ -132,6 +132,12 @@ impl Item {
         }
     }
 
+    /// Returns the entry that a reminder quotes. Its reference is then `TIME/SEQ`.
+    pub(crate) fn reminded_of(&self) -> Option<Seq> {
+        let (_, seq) = self.reference.split_once('/')?;
+        seq.parse().ok().filter(|_| self.kind == Kind::Reminder)
+    }
+
     pub(crate) fn replaces(&self, other: &Self) -> bool {
         (self.kind, self.conversation, &self.reference) == (other.kind, other.conversation, &other.reference)
     }

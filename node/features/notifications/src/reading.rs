@@ -19,7 +19,6 @@ use routing::view::Mention;
 use runtime::problem::Problem;
 
 use crate::inbox::Item;
-use crate::reminders;
 use crate::texts::{self, text};
 
 /// The reference of a reply that is not the customer's.
@@ -243,7 +242,7 @@ async fn quote(
         item.kind,
         Kind::Mention | Kind::Reply | Kind::Followed | Kind::DeliveryFailed
     );
-    let own = item.seq.filter(|_| has_own).or_else(|| reminders::quoted_entry(item));
+    let own = item.seq.filter(|_| has_own).or_else(|| item.reminded_of());
     let (last, count) = own.map_or((view.last_seq, RECENT_ENTRIES), |seq| (seq, 1));
     let entries = query::Entries {
         conversation: view.conversation,

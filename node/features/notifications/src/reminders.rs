@@ -14,14 +14,13 @@ use engine::service::records::Transaction;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, routes};
 use protocol::access::{Action, permit_on};
-use routing::ids::{AgentId, ConversationId, Millis, Seq};
+use routing::ids::{AgentId, ConversationId, Millis};
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 
-use crate::inbox::Item;
 use crate::reading::own_agent;
 
 /// How far ahead a reminder can be, in milliseconds.
@@ -63,12 +62,6 @@ struct ReminderRequest {
     of: Option<u64>,
     /// Whether to cancel your reminder at that time. Defaults to `false`.
     canceled: Option<bool>,
-}
-
-/// Returns the entry that `item` quotes, if it is a reminder about one.
-pub(crate) fn quoted_entry(item: &Item) -> Option<Seq> {
-    let (_, seq) = item.reference.split_once('/')?;
-    seq.parse().ok().filter(|_| item.kind == NotificationKind::Reminder)
 }
 
 /// Sets or cancels a reminder for yourself.
@@ -113,7 +106,7 @@ async fn set_reminder(
     };
     let notice = Notice {
         conversation: Some(conversation),
-        // With its time in the reference, a reminder does not replace another in the bell.
+        // With its time in the reference, a reminder does not replace another. `Item::reminded_of` reads the rest.
         reference: match request.of {
             Some(seq) => format!("{at_ms}/{seq}"),
             None => at_ms.to_string(),

@@ -470,7 +470,7 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
 /// Clears what closing a conversation recorded, and announces that it is reopened. The caller must queue or assign it.
 pub(crate) fn reset(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     reopening::unmerge(d, id)?;
-    reopening::leave_trash(d, id)?;
+    message::leave_trash(d, id)?;
     let row = d.conversation(id)?;
     let closed_ms = row
         .service

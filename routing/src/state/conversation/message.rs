@@ -9,6 +9,7 @@ use crate::command::{Author, Body, Principal, Reader, TICKETS_SINCE, Value};
 use crate::conversation::channels::{CALL_ANSWERED, INTERNAL};
 use crate::conversation::turn::INFERRED_LABELS;
 use crate::event::{EntryKind, Event, Receipt};
+use crate::helpdesk::{IN_TRASH, TRASH_SINCE};
 use crate::ids::{AgentId, Channel, ConversationId, Seq};
 use crate::limits;
 use crate::rejection::Rejection;
@@ -145,6 +146,14 @@ pub(crate) fn post(d: &mut Draft<'_>, id: ConversationId, content: EntryKind) ->
         seq: Some(seq),
         ..d.receipt_for(id)
     })
+}
+
+/// Removes the attribute that tells a deleted conversation from spam.
+pub(crate) fn leave_trash(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+    if d.version < TRASH_SINCE || !d.conversation(id)?.attributes.contains_key(IN_TRASH) {
+        return Ok(());
+    }
+    update_attributes(d, id, &[(IN_TRASH.to_owned(), None)].into(), AttributeSource::Client)
 }
 
 /// Returns whether the conversation is [hidden from its customer](INTERNAL).

@@ -1,8 +1,6 @@
 //! Decides whether a closed conversation can continue, and follows and removes its link to a merge target.
 
 use super::eviction;
-use super::message::{self, AttributeSource};
-use crate::helpdesk::{IN_TRASH, TRASH_SINCE};
 use crate::ids::ConversationId;
 use crate::rejection::Rejection;
 use crate::state::draft::Draft;
@@ -23,14 +21,6 @@ pub(crate) fn may_continue(d: &Draft<'_>, row: &Conversation) -> bool {
 /// and conversations that were never queued, such as an unanswered campaign message.
 pub(crate) fn may_return_to_staff(row: &Conversation) -> bool {
     row.open() || (row.entered.is_some() && row.queue.is_some() && !row.is_call() && !row.triage().spam)
-}
-
-/// Removes the attribute that tells a deleted conversation from spam.
-pub(crate) fn leave_trash(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
-    if d.version < TRASH_SINCE || !d.conversation(id)?.attributes.contains_key(IN_TRASH) {
-        return Ok(());
-    }
-    message::update_attributes(d, id, &[(IN_TRASH.to_owned(), None)].into(), AttributeSource::Client)
 }
 
 /// Returns the conversation that receives replies to `source`. Returns `None` if `source` is not merged, or if its

@@ -1,7 +1,7 @@
 //! Applies an [`Update`]: first the descriptive fields, then the queue, the assignee and the status.
 
 use super::message::{self, AttributeSource};
-use super::{assignment, close, eviction, offer, ownership, reopening, snooze, start, status};
+use super::{assignment, close, eviction, offer, ownership, snooze, start, status};
 use crate::command::{Author, Principal};
 use crate::conversation::channels::SUBJECT;
 use crate::event::{EntryKind, OfferOutcome, Receipt};
@@ -116,7 +116,7 @@ fn mark_discarded(d: &mut Draft<'_>, before: &Conversation, by: &Principal, upda
     };
     let is_deleted = spam && update.deleted() == Some(true);
     if !is_deleted {
-        reopening::leave_trash(d, id)?;
+        message::leave_trash(d, id)?;
     }
     if (spam, is_deleted) == (before.triage().spam, was_deleted) {
         return Ok(());

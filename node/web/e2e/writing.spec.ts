@@ -47,3 +47,25 @@ test("an email is quoted in a reply that also snoozes it", async ({ workspace, m
   await expect.poll(async () => (await mia.conversation(email.id)).status, { timeout: 20_000 }).toBe("snoozed");
   expect(await mia.messages(email.id)).toContain("> The lid arrived cracked.\n\nWe will ask the courier.");
 });
+
+test("choosing a team in a note mentions its members", async ({ workspace, mia, ken, open }) => {
+  const chat = await workspace.chat("Ann Lee", "I was charged twice.");
+  await mia.accept(chat.id);
+  const ui = agentInbox(await open(mia, chat.path));
+  await ui.tab("Note");
+  await ui.keys.type("@fin");
+  await ui.option("Finance").click();
+  await ui.keys.type("refund?\n");
+  await expect(ui.log).toContainText(/@Ken Sato .*refund\?/);
+  await expect.poll(async () => JSON.stringify(await ken.get("/v1/me/mentions"))).toContain("refund?");
+});
+
+test("a reply on a messaging service also resolves the conversation", async ({ workspace, mia, open }) => {
+  const message = await workspace.message({ from: "+4915112345678", text: "Are you open today?" });
+  const ui = agentInbox(await open(mia, message.path));
+  await ui.editor().fill("Until six.");
+  await ui.button("More ways to send").click();
+  await ui.page.getByRole("menuitem", { name: "Send and resolve", exact: true }).click();
+  await expect.poll(async () => (await mia.conversation(message.id)).status, { timeout: 20_000 }).toBe("resolved");
+  await expect.poll(() => JSON.stringify(workspace.sentMessages)).toContain("Until six.");
+});

@@ -3,6 +3,7 @@ import { useNavigate } from "@tanstack/react-router";
 import {
   AtSign,
   Bell,
+  BellRing,
   CircleAlert,
   Hourglass,
   type LucideIcon,
@@ -40,6 +41,7 @@ const ICONS: Partial<Record<Notice["kind"] | StaffNotification["kind"], LucideIc
   missed: PhoneMissed,
   status: Moon,
   mention: AtSign,
+  reminder: BellRing,
   reply: MessageCircle,
   followed: MessageCircle,
   waiting: Hourglass,

@@ -79,7 +79,8 @@ function announceNotification(notification: StaffNotification, go: (path: string
   const isQuiet = kind === "assigned" ? !getConversation(conversation ?? "")?.live : WITHOUT_TOAST.includes(kind);
   const body = [context, text].filter(Boolean).join("\n");
   if (!isQuiet) {
-    const description = isFailure ? [context, text].filter(Boolean).join(" · ") : (context ?? text ?? undefined);
+    const description =
+      isFailure || kind === "reminder" ? [context, text].filter(Boolean).join(" · ") : (context ?? text ?? undefined);
     const action = { label: t("agent.notice.open"), run };
     (isFailure ? toast.error : toast)(title, { group: "notifications", description, action });
   }

@@ -33,6 +33,7 @@ export function obstacleTo(mode: Mode, conversation: Conversation, access: Acces
   if (mode === "whisper") return access.canWhisper ? undefined : t("composer.blocked.whisper");
   if (conversation.merged_into) return t("composer.blocked.merged");
   if (conversation.quarantine) return t("composer.blocked.quarantine");
+  if (conversation.deleted) return t("composer.blocked.deleted");
   if (conversation.spam) return t("composer.blocked.spam");
   if (conversation.live && conversation.status === "resolved") return t("composer.blocked.ended");
   if (mode === "side") return access.isMine || access.canReply ? undefined : t("composer.blocked.assignee");

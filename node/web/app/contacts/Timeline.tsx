@@ -115,7 +115,7 @@ function Item({ conversation, showsName }: { conversation: Conversation; showsNa
           <span className="truncate">
             {topic || latest || t("directory.timeline.untitled", { channel: channelLabel(channel) })}
           </span>
-          {status && <StatusBadge status={status} spam={conversation.spam} />}
+          {status && <StatusBadge status={status} spam={conversation.spam} deleted={conversation.deleted} />}
         </span>
         {isRestricted && t("directory.timeline.restricted")}
         {topic && latest && latest !== topic && <span className="truncate">{latest}</span>}

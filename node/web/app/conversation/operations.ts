@@ -19,9 +19,12 @@ export async function attempt(action: () => unknown): Promise<void> {
   }
 }
 
+/** The update that moves a conversation to the trash. A deleted conversation is also spam, which the server implies. */
+export const TO_TRASH = { deleted: true, spam: true } as const;
+
 /** Returns the update that brings back a conversation's present status. */
-export function statusSnapshot({ status, snoozed_until_ms, spam }: Conversation): ConversationUpdate {
-  return { status, snoozed_until_ms, spam };
+export function statusSnapshot({ status, snoozed_until_ms, spam, deleted }: Conversation): ConversationUpdate {
+  return { status, snoozed_until_ms, spam, deleted };
 }
 
 /**

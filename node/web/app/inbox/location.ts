@@ -22,9 +22,10 @@ export function useOpenView() {
 
 /** Returns the built-in view that lists a conversation for the agent `me`. */
 export function homeView(
-  { spam, quarantine, status, assignee, agent, participants }: Conversation,
+  { spam, deleted, quarantine, status, assignee, agent, participants }: Conversation,
   me: string,
 ): string {
+  if (deleted) return "trash";
   if (spam) return "spam";
   if (quarantine) return "quarantine";
   if (status === "resolved" || status === "snoozed") return status;

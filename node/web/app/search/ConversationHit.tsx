@@ -49,7 +49,7 @@ export function ConversationHit({ conversation, excerpts }: Schemas["Conversatio
       <div className={styles.body}>
         <div className={styles.title}>
           <span className="truncate">{inPlace(subject || name)}</span>
-          <StatusBadge status={status} spam={conversation.spam} />
+          <StatusBadge status={status} spam={conversation.spam} deleted={conversation.deleted} />
         </div>
         {passages.map((excerpt) => (
           <p key={`${excerpt.seq} ${excerpt.field} ${excerpt.text}`}>

@@ -11,7 +11,14 @@ export function statusLabel(status: Status): string {
   return t(`ui.status.${status}`);
 }
 
-export function StatusBadge({ status, spam }: { status: Status | null | undefined; spam?: boolean | null }) {
+interface StatusBadgeProps {
+  status: Status | null | undefined;
+  spam?: boolean | null;
+  deleted?: boolean | null;
+}
+
+export function StatusBadge({ status, spam, deleted }: StatusBadgeProps) {
+  if (deleted) return <Badge tone="danger">{t("conversation.trash.badge")}</Badge>;
   if (spam) return <Badge tone="danger">{t("conversation.spam.badge")}</Badge>;
   return (
     status && (

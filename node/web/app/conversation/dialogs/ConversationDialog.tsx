@@ -2,15 +2,22 @@ import type { ComponentType } from "react";
 import { CustomerDialog } from "./CustomerDialog";
 import { ChannelDialog, EmailTranscriptDialog, ExternalDialog, HealthDialog } from "./channels";
 import { BlockDialog, MergeContactDialog, SpamAndBlockDialog } from "./contact";
+import { DownloadFilesDialog } from "./DownloadFilesDialog";
 import { ResolveDialog, SpamDialog, SubjectDialog, SummaryDialog } from "./details";
 import { FindDialog } from "./FindDialog";
 import type { ConversationDialogProps } from "./FormDialog";
 import { MergeDialog } from "./MergeDialog";
+import { RemindDialog } from "./RemindDialog";
 import { InviteDialog, TransferDialog } from "./transfer";
+import { DeleteDialog, EraseDialog } from "./trash";
 
 const DIALOGS = {
   resolve: ResolveDialog,
   spam: SpamDialog,
+  delete: DeleteDialog,
+  erase: EraseDialog,
+  remind: RemindDialog,
+  downloadFiles: DownloadFilesDialog,
   subject: SubjectDialog,
   summary: SummaryDialog,
   transfer: TransferDialog,

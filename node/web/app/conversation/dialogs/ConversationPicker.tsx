@@ -43,7 +43,7 @@ export function ConversationPicker({ except, suggest, value, onChange }: Convers
           label: `#${one.number} ${one.subject ?? describePreview(one.preview) ?? channelLabel(one.channel)}`,
           description: `${customerName(one)} · ${formatRelative(one.started_at_ms)}`,
           leading: <ChannelIcon channel={one.channel} />,
-          trailing: one.status && <StatusBadge status={one.status} spam={one.spam} />,
+          trailing: one.status && <StatusBadge status={one.status} spam={one.spam} deleted={one.deleted} />,
         }))}
       />
     </div>

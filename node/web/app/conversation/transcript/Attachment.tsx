@@ -1,15 +1,17 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { FileText } from "lucide-react";
-import { Suspense, useState } from "react";
+import { type MouseEvent, Suspense, useState } from "react";
 import { api, apiUrl, errorMessage, unwrap } from "@/data";
 import { withCatalogs } from "@/i18n";
+import { Isolated } from "@/navigation/Isolated";
 import { lazyPage } from "@/navigation/lazyPage";
 import { formatBytes } from "@/ui";
 import { attempt } from "../operations";
 import styles from "./Message.module.css";
 
 const AudioPlayer = lazyPage(() => withCatalogs(import("./AudioPlayer"), "audio"), "AudioPlayer");
+const ImageViewer = lazyPage(() => import("./ImageViewer"), "ImageViewer");
 
 /** Signed links last an hour. */
 export const LINK_REFRESH_MS = 25 * 60_000;
@@ -47,12 +49,27 @@ export function Attachment({ file: { file, name, media_type, bytes, url: known }
     refetchInterval: LINK_REFRESH_MS,
   });
   const [brokenUrl, setBrokenUrl] = useState<string>();
+  const [viewed, setViewed] = useState<HTMLAnchorElement>();
   const link = known ?? data;
   const url = link && apiUrl(link);
   const isImage = url && url !== brokenUrl && IMAGE_TYPES.includes(media_type);
   const kind = plays && media_type.split("/")[0];
+  function view(event: MouseEvent<HTMLAnchorElement>) {
+    if (!isImage || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
+    event.preventDefault();
+    setViewed(event.currentTarget);
+  }
+  const close = () => setViewed(undefined);
   const download = (
-    <a className={styles.file} data-compact={compact} href={url} target="_blank" rel="noopener noreferrer">
+    <a
+      className={styles.file}
+      data-compact={compact}
+      data-image={isImage ? name : undefined}
+      href={url}
+      target="_blank"
+      rel="noopener noreferrer"
+      onClick={view}
+    >
       {isImage ? <img src={url} alt={compact ? "" : name} onError={() => setBrokenUrl(url)} /> : <FileText size={20} />}
       {(compact || !isImage) && (
         <span>
@@ -73,6 +90,11 @@ export function Attachment({ file: { file, name, media_type, bytes, url: known }
       {/* biome-ignore lint/a11y/useMediaCaption: a customer's video comes without captions. */}
       {kind === "video" && <video className={styles.player} controls preload="metadata" src={url} aria-label={name} />}
       {download}
+      {viewed && (
+        <Isolated onError={close}>
+          <ImageViewer link={viewed} onClose={close} />
+        </Isolated>
+      )}
     </>
   );
 }

@@ -5,6 +5,7 @@ import { customerName, useConversation, useNames, useTranscript } from "@/data";
 import { t } from "@/i18n";
 import { ErrorBoundary, ErrorState, formatDate, formatDay, PrintNote, SkeletonRows, usePrintJob } from "@/ui";
 import { useChannelAccounts, useFollowUp, useForeignLanguage } from "../queries";
+import { ConversationLink } from "./ConversationLink";
 import { ChatEvent } from "./chat";
 import { describeEvent } from "./events";
 import { AudioNote, Message, Time } from "./Message";
@@ -90,6 +91,11 @@ const Entry = memo(function Entry({
         describeEvent(content, names)
       )}{" "}
       {content.kind === "split" && <SplitLink split={content} />}
+      {content.kind === "referenced" && (
+        <ConversationLink number={String(content.number)} hash={`#message-${content.note}`}>
+          {`#${content.number}`}
+        </ConversationLink>
+      )}
       {content.kind === "transcript_emailed" && (
         <a href={`/conversations/${content.other}`}>{t("conversation.event.viewEmail")}</a>
       )}{" "}

@@ -12,6 +12,7 @@ import { DeleteEntryDialog, EntryHistoryDialog } from "../dialogs/revisions";
 import { excerptOf } from "./chat/model";
 import styles from "./Message.module.css";
 import { NotRecallable } from "./NotRecallable";
+import { usePinItem } from "./pins";
 import { quoteInReply } from "./quote";
 import { linkTo } from "./reveal";
 import { authorOf, isUnsent, type Tone } from "./rows";
@@ -48,6 +49,7 @@ export function MessageActions({ row, tone, isEmailed, onEdit }: MessageActionsP
   const [redacting, setRedacting] = useState<TranscriptEntry>();
   const saveAsCanned = useSaveAsCanned(row);
   const split = useSplit(row);
+  const pinItem = usePinItem(row);
   // A note must not reach the customer by one click, and only a screen with a composer offers Edit.
   const isPublic = (tone === "incoming" || tone === "outgoing") && !isUnsent(row);
   const canQuote =
@@ -80,6 +82,7 @@ export function MessageActions({ row, tone, isEmailed, onEdit }: MessageActionsP
               {t("conversation.quoteReply")}
             </MenuItem>
           )}
+          {pinItem}
           {!isUnsent(row) && saveAsCanned}
           {isOwn && canRecall && onEdit && isEditable(entry) && (
             <MenuItem icon={Pencil} onAction={onEdit}>

@@ -21,6 +21,7 @@ import { useReadMarker } from "./useReadMarker";
 import { useScrollWindow } from "./useScrollWindow";
 
 const ScheduledReplies = lazyPage(() => import("../scheduled/ScheduledReplies"), "ScheduledReplies");
+const Pinned = lazyPage(() => import("./pins"), "Pinned");
 
 function Typing({ conversation }: { conversation: Conversation }) {
   const isTyping = useTyping(conversation.conversation).some(({ role }) => role === "customer");
@@ -95,6 +96,13 @@ export function Transcript({ conversation }: { conversation: Conversation }) {
   const endsWithReply = last && toneOf(last) === "outgoing" && !isEcho(last);
   return (
     <div className={styles.transcript}>
+      {!job && rows.some(({ isPinned, entry }) => isPinned || entry.content.kind === "reminder") && (
+        <ErrorBoundary fallback={null}>
+          <Suspense>
+            <Pinned conversation={conversation} rows={rows} onReveal={reveal} />
+          </Suspense>
+        </ErrorBoundary>
+      )}
       <div
         // biome-ignore lint/a11y/noNoninteractiveTabindex: keyboard users need to scroll it.
         tabIndex={0}

@@ -47,6 +47,8 @@ function describeUpdate({ by, change }: Schemas["EntryContentUpdated"], names: N
       return t("conversation.event.subject", { name });
     case "spam":
       return t(change.value ? "conversation.event.spam" : "conversation.event.notSpam", { name });
+    case "deleted":
+      return t(change.value ? "conversation.event.deleted" : "conversation.event.restored", { name });
     case "assignee":
       return change.value
         ? t("conversation.event.assigned", { name: names.agentName(change.value) })
@@ -151,6 +153,13 @@ export function describeEvent(content: EntryContent, names: Names): string {
       return t("conversation.event.customerChanged", { name: name || t("conversation.system") });
     case "scheduled_reply":
       return t("conversation.event.replyCanceled", { name: name || t("conversation.system") });
+    case "reminder":
+      return t(content.canceled ? "conversation.event.reminderCanceled" : "conversation.event.reminder", {
+        name,
+        time: formatDateTime(content.remind_at_ms),
+      });
+    case "referenced":
+      return t("conversation.event.referenced", { name });
     case "automation":
       return describeAutomation(content, names);
     case "updated":

@@ -1,6 +1,6 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { expect, test } from "vitest";
-import { authorOf, buildRows, chatReceipts, foldEvents, receiptOf } from "./rows";
+import { authorOf, buildRows, chatReceipts, foldEvents, pendingReminders, receiptOf } from "./rows";
 
 type Content = Schemas["EntryContent"];
 const body = { text: "Hello" };
@@ -155,4 +155,13 @@ test("a note keeps each member's reactions until they are taken back", () => {
   });
   const result = rows([0, note], [1, react("mia")], [1, react("ken")], [1, react("ken")], [2, react("mia", true)]);
   expect(result.map((row) => row.noteReactions?.map(({ agent }) => agent))).toEqual([["ken"]]);
+});
+
+test("a reminder is pending for its agent until its time or its cancellation", () => {
+  const set = (agent: string, remind_at_ms: number, canceled = false): [number, Content] => [
+    0,
+    { kind: "reminder", agent, remind_at_ms, canceled },
+  ];
+  const all = rows(set("mia", 9), set("mia", 1), set("ken", 7), set("mia", 8), set("mia", 8, true), set("mia", 6));
+  expect(pendingReminders(all, "mia", 5).map(({ remind_at_ms }) => remind_at_ms)).toEqual([6, 9]);
 });

@@ -157,6 +157,8 @@ export function buildRows(entries: readonly TranscriptEntry[]): Row[] {
         ({ agent, emoji }) => agent !== content.agent || emoji !== content.emoji,
       );
       target.noteReactions = content.removed ? others : [...others, content];
+    } else if (content.kind === "entry_pinned") {
+      if (target) target.isPinned = content.pinned;
     } else if (content.kind === "automation") {
       addRow(entry).hasFailedAction = content.results.some(hasFailed);
     } else if (!isOriginalEmail(entry)) {
@@ -186,6 +188,27 @@ export function buildRows(entries: readonly TranscriptEntry[]): Row[] {
   return rows;
 }
 
+/** Returns the files that were attached to messages, each once. The stored parts of an email are not among them. */
+export function attachmentsOf(rows: Row[]) {
+  const all = rows.flatMap(({ entry, email, files = [] }) => {
+    const stored = [entry, ...files].flatMap(({ content }) => (content.kind === "file" ? [content] : []));
+    // The files of an outbound email need no entries of their own.
+    const sent = email && !isInbound(entry) ? email.attachments : [];
+    return [...stored, ...sent].filter(({ file }) => file !== email?.original && file !== email?.content);
+  });
+  return [...new Map(all.map(({ file, name, bytes }) => [file, { file, name, bytes }])).values()];
+}
+
+/** Returns the reminders that `agent` has set for after `now` and not canceled, earliest first. */
+export function pendingReminders(rows: Row[], agent: string, now: number) {
+  const own = rows.flatMap(({ entry: { content } }) =>
+    content.kind === "reminder" && content.agent === agent ? [content] : [],
+  );
+  return [...new Map(own.map((reminder) => [reminder.remind_at_ms, reminder])).values()]
+    .filter(({ canceled, remind_at_ms }) => !canceled && remind_at_ms > now)
+    .sort((a, b) => a.remind_at_ms - b.remind_at_ms);
+}
+
 /** Keeps the messages between the customer and the team, and the merged conversations that hold more of them. */
 export function withoutInternal(rows: Row[]): Row[] {
   return rows
@@ -207,6 +230,7 @@ const PROMINENT = [
   "split",
   "customer_changed",
   "transcript_emailed",
+  "referenced",
   "rated",
   "undelivered",
   "callback_requested",

@@ -33,6 +33,8 @@ export interface Row {
   reactions?: ChannelEvent[];
   /** The current reactions of staff to a note. */
   noteReactions?: NoteReaction[];
+  /** Whether staff have pinned the message to the top. */
+  isPinned?: boolean;
   /** Whether this is a rule's or macro's run in which an action failed. */
   hasFailedAction?: boolean;
   /** Whether this event closed the conversation as spam. */

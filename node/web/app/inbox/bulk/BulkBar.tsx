@@ -17,12 +17,13 @@ import {
   Star,
   StarOff,
   Tag,
+  Trash2,
   UserRound,
   Zap,
 } from "lucide-react";
 import { useRef, useState } from "react";
 import { Toolbar } from "react-aria-components";
-import { attempt } from "@/conversation/operations";
+import { attempt, TO_TRASH } from "@/conversation/operations";
 import { AssigneePicker, SnoozeMenu, TagPicker } from "@/conversation/pickers";
 import { setUnread } from "@/conversation/unread";
 import { useCan, useResources } from "@/data";
@@ -47,7 +48,7 @@ import { runBulk } from "./run";
 import { type BulkAction, useBulk } from "./state";
 import type { Selection } from "./useSelection";
 
-const ENDINGS = { resolve: { status: "resolved" }, spam: { spam: true } } as const;
+const ENDINGS = { resolve: { status: "resolved" }, spam: { spam: true }, delete: TO_TRASH } as const;
 type Ending = keyof typeof ENDINGS;
 type PickerName = "assign" | "tag" | "snooze";
 const DIALOG_ICONS = { reply: Reply, note: Lock, macro: Zap, merge: Merge };
@@ -64,6 +65,7 @@ export function BulkBar({ selection }: { selection: Selection }) {
   const areResolved = conversations.every(({ status }) => status === "resolved");
   const areQuarantined = conversations.every(({ quarantine }) => quarantine);
   const areSpam = conversations.every(({ spam }) => spam);
+  const areDeleted = conversations.every(({ deleted }) => deleted);
   const commonTags = (conversations[0]?.tags ?? []).filter((tag) =>
     conversations.every(({ tags }) => tags?.includes(tag)),
   );
@@ -79,7 +81,7 @@ export function BulkBar({ selection }: { selection: Selection }) {
   const end = (ending: Ending) => (liveCount > 0 ? setConfirming(ending) : run(ending, ENDINGS[ending]));
   const release = () => run("release", { status: "open" });
   const reopen = () => run("reopen", { status: "open", spam: false });
-  const reopenLabel = t(areSpam ? "inbox.bulk.notSpam" : "inbox.bulk.reopen");
+  const reopenLabel = t(areSpam && !areDeleted ? "inbox.bulk.notSpam" : "inbox.bulk.reopen");
   const markPending = () => run("update", { status: "pending" });
 
   // As in a mail client, a selection with any unread conversation is marked as read.
@@ -155,6 +157,7 @@ export function BulkBar({ selection }: { selection: Selection }) {
     }),
     ...(areResolved ? [] : [command("pending", t("conversation.action.pending"), Hourglass, markPending)]),
     ...(areSpam ? [] : [command("spam", t("conversation.action.spam"), OctagonAlert, () => end("spam"))]),
+    ...(areDeleted ? [] : [command("delete", t("conversation.action.delete"), Trash2, () => end("delete"))]),
     {
       id: "inbox.bulk",
       label: t("inbox.command.bulk"),
@@ -246,7 +249,7 @@ export function BulkBar({ selection }: { selection: Selection }) {
                 </MenuItem>
               ))}
             </MenuSection>
-            {!areSpam && <MenuSeparator />}
+            {!areDeleted && <MenuSeparator />}
             {areSetAside && (
               <MenuItem icon={RotateCcw} onAction={wake}>
                 {wakeLabel}
@@ -260,6 +263,11 @@ export function BulkBar({ selection }: { selection: Selection }) {
             {!areSpam && (
               <MenuItem icon={OctagonAlert} onAction={() => end("spam")}>
                 {t("conversation.action.spam")}
+              </MenuItem>
+            )}
+            {!areDeleted && (
+              <MenuItem icon={Trash2} onAction={() => end("delete")}>
+                {t("conversation.action.delete")}
               </MenuItem>
             )}
           </Menu>

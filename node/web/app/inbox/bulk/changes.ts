@@ -1,14 +1,19 @@
 import type { Conversation, ConversationUpdate } from "@kaiwa/sdk";
 import { type Described, inverseOfDetails } from "@/conversation/inverse";
 
-type Restorable = Described & Pick<Conversation, "status" | "assignee" | "snoozed_until_ms" | "spam" | "quarantine">;
+type Restorable = Described &
+  Pick<Conversation, "status" | "assignee" | "snoozed_until_ms" | "spam" | "deleted" | "quarantine">;
 
 /** Returns the update that undoes a bulk `update` to a conversation, or `undefined` if it changed nothing. */
 export function inverseOf(update: ConversationUpdate, before: Restorable, now: number): ConversationUpdate | undefined {
   // Nothing can be put back into quarantine.
   if (before.quarantine && (update.status || update.spam || update.assignee)) return undefined;
   const inverse = inverseOfDetails(update, before);
-  if (update.spam != null && update.spam !== Boolean(before.spam)) inverse.spam = !update.spam;
+  const [wasSpam, wasDeleted] = [Boolean(before.spam), Boolean(before.deleted)];
+  if (update.spam != null && (update.spam !== wasSpam || Boolean(update.deleted) !== wasDeleted)) {
+    inverse.spam = wasSpam;
+    if (wasDeleted) inverse.deleted = true;
+  }
 
   const assignee = before.assignee ?? null;
   const isReassigned = update.assignee !== undefined && update.assignee !== assignee;

@@ -13,6 +13,7 @@ export type BulkAction =
   | "reopen"
   | "release"
   | "spam"
+  | "delete"
   | "restore"
   | "macro"
   | "merge"

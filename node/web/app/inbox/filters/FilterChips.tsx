@@ -132,6 +132,7 @@ const FIXED_KEYS = [
   "following",
   "starred",
   "spam",
+  "deleted",
   "quarantine",
   "sla_at_risk",
 ] as const;

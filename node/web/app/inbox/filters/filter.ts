@@ -19,6 +19,7 @@ const FILTER_KEYS = [
   "following",
   "starred",
   "spam",
+  "deleted",
   "quarantine",
   "sla_at_risk",
   "customer",

@@ -161,6 +161,7 @@ export function State({ conversation, fallback }: { conversation: Conversation; 
   const { status, spam, quarantine, live, phase, snoozed_until_ms: until, participants } = conversation;
   const role = participants?.find(({ agent }) => agent === me)?.role;
   if (role) return <Badge tone="accent">{t(`conversation.role.${role}`)}</Badge>;
+  if (conversation.deleted) return <Badge tone="danger">{t("conversation.trash.badge")}</Badge>;
   if (spam) return <Badge tone="danger">{t("inbox.view.spam")}</Badge>;
   if (quarantine) return <Badge tone="warning">{t("inbox.row.quarantine", { reason: quarantine })}</Badge>;
   if (callStateOf(conversation)) return <CallBadge conversation={conversation} />;

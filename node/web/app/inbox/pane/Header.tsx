@@ -195,7 +195,7 @@ export function Header({ conversation, isActive, start, end }: HeaderProps) {
         <BlockedBadge conversation={conversation} />
         {slaTarget && !isPrinting && <SlaCountdown target={slaTarget} />}
         {conversation.spam ? (
-          <Badge tone="danger">{t("conversation.spam.badge")}</Badge>
+          <StatusBadge status={conversation.status} spam deleted={conversation.deleted} />
         ) : conversation.quarantine ? (
           <Badge tone="warning">{t("conversation.quarantine.badge")}</Badge>
         ) : (

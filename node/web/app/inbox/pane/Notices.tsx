@@ -1,11 +1,11 @@
 import type { Conversation } from "@kaiwa/sdk";
-import { AlarmClock, Merge, PhoneOutgoing, ShieldAlert, Timer } from "lucide-react";
+import { AlarmClock, Merge, PhoneOutgoing, ShieldAlert, Timer, Trash2 } from "lucide-react";
 import { AiPart } from "@/ai/lazy";
 import { VerificationMark } from "@/contacts/VerificationMark";
 import { accessTo, isInternal } from "@/conversation/access";
 import { attempt } from "@/conversation/operations";
 import { useChannelAccounts } from "@/conversation/queries";
-import { command, customerName, serverNow, useSession } from "@/data";
+import { command, customerName, serverNow, useAdministrators, useCan, useSession } from "@/data";
 import { t } from "@/i18n";
 import { Banner, Button, formatClock, formatDateTime, LinkButton, useNow } from "@/ui";
 import styles from "./Conversation.module.css";
@@ -29,6 +29,16 @@ function WrapUp({ conversation: { conversation, epoch, deadline_ms } }: { conver
   );
 }
 
+function InTrash() {
+  const names = useAdministrators();
+  const canErase = useCan("data:erase");
+  return (
+    <Banner tone="neutral" icon={Trash2} title={t("conversation.trash.notice")}>
+      {canErase ? t("conversation.trash.eraseSelf") : t("conversation.trash.eraseAsk", { names })}
+    </Banner>
+  );
+}
+
 /** The circumstances that an agent should know before replying. */
 export function Notices({ conversation }: { conversation: Conversation }) {
   const { isWrappingUp } = accessTo(conversation, useSession());
@@ -40,6 +50,7 @@ export function Notices({ conversation }: { conversation: Conversation }) {
     <div className={styles.notices}>
       {isWrappingUp && <WrapUp conversation={conversation} />}
       <AiPart part="approvals" conversation={conversation} />
+      {conversation.deleted && <InTrash />}
       {quarantine && (
         <Banner tone="warning" icon={ShieldAlert} title={t("conversation.quarantine.reason", { reason: quarantine })}>
           {t("conversation.quarantine.hint")}

@@ -7,10 +7,12 @@ import {
   Ban,
   Bell,
   BellOff,
+  BellRing,
   Check,
   ClipboardCheck,
   Download,
   Ear,
+  Eraser,
   Eye,
   Forward,
   Hourglass,
@@ -24,6 +26,7 @@ import {
   MessageCircleQuestion,
   MessageSquareDot,
   NotebookPen,
+  Paperclip,
   Pencil,
   Printer,
   RotateCcw,
@@ -32,6 +35,7 @@ import {
   ShieldCheck,
   Star,
   StarOff,
+  Trash2,
   UserRoundCheck,
   UserRoundPen,
   UserRoundPlus,
@@ -42,10 +46,10 @@ import { claim } from "@/conversation/claim";
 import type { DialogName } from "@/conversation/dialogs/ConversationDialog";
 import { waitForSends } from "@/conversation/drafts/pending";
 import { setFollowing, useIsFollowing } from "@/conversation/following";
-import { attempt, finishWrapUp, resolve, supervise, updateWithUndo } from "@/conversation/operations";
+import { attempt, finishWrapUp, resolve, supervise, TO_TRASH, updateWithUndo } from "@/conversation/operations";
 import { useChannelAccounts, useQueueResources } from "@/conversation/queries";
 import { setUnread, useKeptUnread } from "@/conversation/unread";
-import { command, updateConversation, useCan, useSession } from "@/data";
+import { command, updateConversation, useCan, useSession, useTranscripts } from "@/data";
 import { isMessageKey, t } from "@/i18n";
 import type { Command } from "@/navigation/commands";
 import { copyText, printPage, toast } from "@/ui";
@@ -65,6 +69,7 @@ const PRIMARY: ActionName[] = [
   "leave",
   "release",
   "notSpam",
+  "restore",
   "reopen",
   "claim",
   "endChat",
@@ -77,6 +82,16 @@ function keywordsOf(name: ActionName): string | undefined {
   return isMessageKey(key) ? t(key) : undefined;
 }
 
+/** Deleting an unresolved conversation also closes it, which is then the later entry. */
+function wasResolvedBeforeDeletion(id: string): boolean {
+  const latest = useTranscripts
+    .getState()
+    [id]?.entries.findLast(
+      ({ content }) => content.kind === "closed" || (content.kind === "updated" && content.change.field === "deleted"),
+    );
+  return latest?.content.kind === "updated";
+}
+
 /** Returns the actions that the user can take now, as menu sections, and the most important one. */
 export function useActions(current: Conversation, open: (overlay: Overlay) => void) {
   const access = accessTo(current, useSession());
@@ -84,9 +99,11 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
   const navigate = useNavigate();
   const accounts = useChannelAccounts().data ?? [];
   const hasDispositions = useQueueResources("disposition", current).length > 0;
-  const { conversation, number, status, spam, quarantine, assignee } = current;
+  const { conversation, number, status, spam, deleted, quarantine, assignee } = current;
   const live = isLive(current);
   const readsContacts = useCan("contacts:read");
+  const canErase = useCan("data:erase");
+  const canRemind = useCan("conversations:handle") && access.canNote && !current.merged_into;
   const { canUpdate, canSupervise, isHost, role } = access;
   const isFollowing = useIsFollowing(conversation);
   const isStarred = useIsStarred(conversation);
@@ -108,6 +125,9 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
   const release = () => reopen().then(() => toast.success(t("conversation.done.released", { number })));
   const markPending = () => updateWithUndo(current, { status: "pending" }, t("conversation.done.pending", { number }));
   const markSpam = () => updateWithUndo(current, { spam: true }, t("conversation.done.spam", { number }));
+  const moveToTrash = () => updateWithUndo(current, TO_TRASH, t("conversation.done.deleted", { number }));
+  const restore = () =>
+    isCall || wasResolvedBeforeDeletion(conversation) ? updateConversation(conversation, { deleted: false }) : reopen();
   const leave = () => waitForSends(current).then(() => command({ type: "leave", conversation }));
   const review = () => navigate({ href: `/quality/conversations/${conversation}` });
   const download = async (withNotes: boolean) =>
@@ -137,6 +157,7 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
       canWork && status !== "open" && action(status === "snoozed" ? "unsnooze" : "markOpen", RotateCcw, reopen),
       canWork && status !== "pending" && action("pending", Hourglass, markPending, "w"),
       canWork && !isCall && action("snooze", AlarmClock, "snooze", "s"),
+      canRemind && action("remind", BellRing, "remind"),
       !isResolved && !isKeptUnread && action("markUnread", MessageSquareDot, () => setUnread([current], true), "u"),
       !isResolved && isKeptUnread && action("markRead", MailOpen, () => setUnread([current], false), "u"),
     ],
@@ -181,14 +202,18 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
       action("printWithNotes", Printer, () => printPage({ withNotes: true })),
       action("download", Download, () => download(false)),
       action("downloadWithNotes", Download, () => download(true)),
+      action("downloadFiles", Paperclip, "downloadFiles"),
       !live && accounts.length > 0 && action("health", Activity, "health"),
     ],
     [
       canUpdate && quarantine && action("release", ShieldCheck, release),
       canUpdate && !spam && action("spam", ShieldAlert, live && !isResolved ? "spam" : markSpam),
       canUpdate && !spam && readsContacts && action("spamAndBlock", Ban, "spamAndBlock"),
-      canUpdate && spam && action("notSpam", ShieldCheck, reopen),
+      canUpdate && spam && !deleted && action("notSpam", ShieldCheck, reopen),
       readsContacts && action("block", Ban, "block"),
+      canUpdate && !deleted && action("delete", Trash2, live && !isResolved ? "delete" : moveToTrash),
+      canUpdate && deleted && action("restore", RotateCcw, restore),
+      canErase && deleted && action("erase", Eraser, "erase"),
     ],
   ].map((section) => section.flatMap((item) => item || []));
 

@@ -17,6 +17,7 @@ import {
   ShieldAlert,
   Star,
   Timer,
+  Trash2,
   UsersRound,
 } from "lucide-react";
 import type { View } from "./queries";
@@ -35,6 +36,7 @@ const ICONS: Record<string, LucideIcon> = {
   snoozed: AlarmClock,
   resolved: CircleCheck,
   spam: OctagonAlert,
+  trash: Trash2,
   quarantine: ShieldAlert,
   queue: Layers,
   team: UsersRound,

@@ -26,7 +26,7 @@ function rewritten<T>(value: T, from: string, into: string): T | undefined {
 async function findConversations(tag: string) {
   const ids = new Set<string>();
   let isComplete = true;
-  for (const folder of [{}, { spam: true }, { quarantine: true }]) {
+  for (const folder of [{}, { spam: true }, { deleted: true }, { quarantine: true }]) {
     let cursor: string | undefined;
     do {
       const query = { ...folder, tag, status: "open,pending,snoozed,resolved", limit: 100, cursor };

@@ -1,6 +1,6 @@
 import type { TranscriptEntry } from "@kaiwa/sdk";
 import { useMutation } from "@tanstack/react-query";
-import { Copy, Download, Ellipsis, Eraser, Forward, Link, Reply, ReplyAll, TextQuote, Type } from "lucide-react";
+import { Code, Copy, Download, Ellipsis, Eraser, Forward, Link, Reply, ReplyAll, TextQuote, Type } from "lucide-react";
 import { useState } from "react";
 import { api, errorMessage, unwrap, useCan, useConversation, useSession } from "@/data";
 import { MARKDOWN } from "@/data/body";
@@ -13,6 +13,7 @@ import { composeEmail } from "../../drafts/compose";
 import type { EmailAction } from "../../drafts/drafts";
 import { downloadFile } from "../Attachment";
 import { NotRecallable } from "../NotRecallable";
+import { usePinItem } from "../pins";
 import { quoteInReply } from "../quote";
 import { splitQuoted } from "../quotes";
 import { linkTo } from "../reveal";
@@ -21,6 +22,7 @@ import { useSaveAsCanned } from "../saveAsCanned";
 import { useSplit } from "../split";
 import type { EmailRow } from "../types";
 import styles from "./Email.module.css";
+import { HeadersDialog } from "./HeadersDialog";
 
 const ICONS = { reply: Reply, reply_all: ReplyAll, side: Reply, forward: Forward };
 
@@ -55,6 +57,8 @@ export function EmailActions({ row, text, format }: EmailActionsProps) {
   const conversation = useConversation(entry.conversation).data;
   const saveAsCanned = useSaveAsCanned(row);
   const split = useSplit(row);
+  const pinItem = usePinItem(row);
+  const [showsHeaders, setShowsHeaders] = useState(false);
   const answer = (action: EmailAction) =>
     composeEmail(
       entry.conversation,
@@ -102,11 +106,17 @@ export function EmailActions({ row, text, format }: EmailActionsProps) {
               {t("conversation.copyMessageLink")}
             </MenuItem>
           )}
+          {pinItem}
           {saveAsCanned}
           {split.item}
           {format && (
             <MenuItem icon={Type} onAction={format.toggle}>
               {t(format.isPlain ? "email.action.html" : "email.action.text")}
+            </MenuItem>
+          )}
+          {original && (
+            <MenuItem icon={Code} onAction={() => setShowsHeaders(true)}>
+              {t("email.action.headers")}
             </MenuItem>
           )}
           {original && (
@@ -132,6 +142,7 @@ export function EmailActions({ row, text, format }: EmailActionsProps) {
         </Menu>
       </MenuTrigger>
       {split.dialog}
+      {showsHeaders && email.original && <HeadersDialog file={email.original} onClose={() => setShowsHeaders(false)} />}
       {redacting && <RedactDialog entry={redacting} onClose={() => setRedacting(undefined)} />}
     </div>
   );

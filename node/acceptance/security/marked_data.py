@@ -241,7 +241,7 @@ class Workspace(Writer):
         self.write_trunk()
         notice = {"origins": ["https://example.org"], "notice.{key}": "en"}
         self.write("PUT @/resources/widget/{name}", None, notice, only="notice.*")
-        report = "PATCH /v1/me/saved-reports"
+        report = "PATCH /v1/me/saved-pages"
         self.write(report, session.renew()["token"], {"path": f"/reports/agents?tag={self.new(f'{report} path')}"})
 
     def write_saml(self):
@@ -425,7 +425,7 @@ class Person(Writer):
         device = {"endpoint": f"{NO_PUSH}marked", "p256dh": key, "auth": "A" * 22}
         self.write("POST /v1/me/push-devices", self.staff, device, owner=WORKSPACE)
         report = {"path": f"/reports/tags?tag={self.new('the filter of a saved report', owner=WORKSPACE)}"}
-        self.write("PATCH /v1/me/saved-reports", self.staff, report, owner=WORKSPACE)
+        self.write("PATCH /v1/me/saved-pages", self.staff, report, owner=WORKSPACE)
         self.server.call("POST", "/v1/me/sign-in", self.sue, AWAY).require()
         tenant.post(chat, "/join", self.sue, {"role": "whisper"}).require()
         self.on("POST /whispers", self.sue)

@@ -18,7 +18,7 @@ use crate::idempotency::ResponseExpiry;
 use crate::{
     admin, bulk, changes, companies, contact_blocking, contact_csv, contact_export, contact_import, conversation_list,
     conversations, customers, directory, erasure, handling, holds, me, mentions, messages, openapi, participants,
-    policy_versions, resources, search, snooze, tags, triage, views,
+    policy_versions, resources, saved_pages, search, snooze, tags, triage, views,
 };
 
 /// The node feature that provides the core REST API.
@@ -79,6 +79,7 @@ impl Feature for ApiFeature {
     fn public_routes(&self) -> OpenApiRouter<AppState> {
         conversations::routes()
             .merge(messages::routes())
+            .merge(saved_pages::routes())
             .merge(tags::routes())
             .merge(triage::routes())
             .merge(handling::routes())

@@ -67,6 +67,7 @@ pub mod policy_versions;
 pub mod resources;
 pub mod retention;
 pub mod router;
+mod saved_pages;
 pub mod search;
 pub mod snooze;
 mod stored_kinds;

@@ -1,5 +1,6 @@
 //! Declares whom the core's tables, collections, resources and index documents are about, and how long they are kept.
 
+use engine::service::profiles::SAVED_PAGES;
 use engine::service::subjects::{About, Export, Retention, Store, StoredKind};
 
 use crate::erasure::{receipts, references};
@@ -86,6 +87,7 @@ pub(crate) fn all() -> Vec<StoredKind> {
         StoredKind::new(Store::Index, "contact_documents", contact),
         StoredKind::internal_records("agents.profiles", About::Staff).kept_for(Retention::UNTIL_DELETED),
         StoredKind::internal_records("agents.out_of_office", About::Staff).kept_for(Retention::UNTIL_DELETED),
+        StoredKind::records(SAVED_PAGES.name(), About::Staff).kept_for(Retention::UNTIL_DELETED),
         StoredKind::internal_records("access.confirmations", About::Staff).kept_for(Retention::UNTIL_DELETED),
         StoredKind::internal_records("access.revoked_keys", About::Staff).kept_for(Retention::UNTIL_DELETED),
         StoredKind::internal_records("workspace.origin", About::Nobody),

@@ -532,8 +532,8 @@ impl AppState {
         if records.version(profiles::SIGNATURES, &profile).await? > 0 {
             records.delete(profiles::SIGNATURES, &profile).await?;
         }
-        if records.version(profiles::SAVED_REPORTS, &profile).await? > 0 {
-            records.delete(profiles::SAVED_REPORTS, &profile).await?;
+        if records.version(profiles::SAVED_PAGES, &profile).await? > 0 {
+            records.delete(profiles::SAVED_PAGES, &profile).await?;
         }
         let member = (by.tenant, agent);
         if self.backend.metadata().staff.contains_key(&member) {

@@ -42,6 +42,7 @@ mod reserved_attributes;
 mod resources;
 mod retention;
 mod roles;
+mod saved_pages;
 mod scim;
 mod scoping;
 mod search;

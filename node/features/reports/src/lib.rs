@@ -48,8 +48,6 @@ mod period;
 #[cfg(feature = "full")]
 mod routes;
 #[cfg(feature = "full")]
-mod saved;
-#[cfg(feature = "full")]
 mod schedule;
 #[cfg(feature = "full")]
 mod summary;

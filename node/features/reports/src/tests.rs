@@ -4,7 +4,6 @@ mod fixture;
 mod insights;
 mod lists;
 mod numbers;
-mod saved;
 mod schedules;
 mod targets;
 mod workload;

@@ -8,7 +8,7 @@ import { ListSheet } from "./ListSheet";
 import type { Summary } from "./model";
 import { useSummary } from "./queries";
 import { Definitions, ExportMenu } from "./ReportActions";
-import { SaveReport } from "./SavedReports";
+import { SaveReport } from "./SaveReport";
 import { Toolbar } from "./Toolbar";
 import { Trend } from "./Trend";
 import { useReportUrl } from "./useReportUrl";

@@ -25,6 +25,7 @@ import { type ReactElement, useEffect } from "react";
 import { Link } from "react-aria-components";
 import { useCan, useIsListed } from "@/data";
 import { PageContext } from "@/forms";
+import { useSavedPages } from "@/forms/SavedPages";
 import { t } from "@/i18n";
 import styles from "@/navigation/AreaLayout.module.css";
 import { ForbiddenPage } from "@/navigation/ForbiddenPage";
@@ -38,7 +39,6 @@ import { ContentGapsPage } from "./insights/ContentGapsPage";
 import { TopicsPage } from "./insights/TopicsPage";
 import { DIMENSIONS, LISTS } from "./model";
 import { ReportPage } from "./ReportPage";
-import { useSavedReports } from "./SavedReports";
 import { SchedulesPage } from "./SchedulesPage";
 
 const PAGES = [
@@ -101,7 +101,7 @@ export function ReportsLayout(): ReactElement {
   };
   const pages = PAGES.filter(({ id, group }) => allowed[id] ?? (canManage || group !== "manage"));
   const page = pages.find((page) => page.id === id);
-  const saved = useSavedReports();
+  const saved = useSavedPages("reports");
   const isListed = useIsListed();
   const listed = pages.filter((one) => one === page || isListed(one));
   useEffect(() => {

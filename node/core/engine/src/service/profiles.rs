@@ -1,5 +1,5 @@
 //! The names and pictures under which agents appear to customers, and their personal canned responses, signatures
-//! and saved reports.
+//! and saved pages.
 //!
 //! A profile is a record. Its picture is a small `data:` URL, so it needs no file storage or cleanup.
 
@@ -24,8 +24,8 @@ pub const PERSONAL_RESPONSES: Collection<Vec<PersonalCannedResponse>> = Collecti
 /// Each agent's email signature in Markdown, by agent ID. [`AppState::remove_agent`] deletes it too.
 pub const SIGNATURES: Collection<String> = Collection::new("agents.signatures");
 
-/// The paths of each member's saved reports by name, by agent ID. [`AppState::remove_agent`] deletes them too.
-pub const SAVED_REPORTS: Collection<BTreeMap<String, String>> = Collection::new("agents.saved_reports");
+/// The names of each member's saved pages by path, by agent ID. [`AppState::remove_agent`] deletes them too.
+pub const SAVED_PAGES: Collection<BTreeMap<String, String>> = Collection::new("agents.saved_pages");
 
 /// A canned response that only its author sees.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

@@ -5,26 +5,39 @@ import { useState } from "react";
 import { api, errorMessage, queryClient, unwrap, useCan, useSession } from "@/data";
 import { t } from "@/i18n";
 import { Button, Dialog, IconButton, TextField, toast, useIsPhone } from "@/ui";
-import { useReportUrl } from "./useReportUrl";
 
-const PATH = "/v1/me/saved-reports";
-const KEY = ["reports", "saved"];
+const PATH = "/v1/me/saved-pages";
+const KEY = ["saved-pages"];
+const SECTIONS = {
+  reports: { start: "/reports/", permission: "reports:read" },
+  contacts: { start: "/contacts?", permission: "contacts:read" },
+} as const;
+type Section = keyof typeof SECTIONS;
 
-export function useSavedReports(): Schemas["SavedReport"][] {
+/** Returns the reports or the contact lists that the user has saved under a name. */
+export function useSavedPages(section: Section): Schemas["SavedPage"][] {
   const { agent } = useSession();
-  const enabled = useCan("reports:read") && Boolean(agent);
-  return useQuery({ queryKey: KEY, queryFn: () => unwrap(api.GET(PATH)), enabled }).data?.reports ?? [];
+  const { start, permission } = SECTIONS[section];
+  const enabled = useCan(permission) && Boolean(agent);
+  const { data } = useQuery({ queryKey: KEY, queryFn: () => unwrap(api.GET(PATH)), enabled });
+  return data?.pages.filter(({ path }) => path.startsWith(start)) ?? [];
 }
 
-async function change(body: Schemas["SavedReportChange"]): Promise<void> {
+async function change(body: Schemas["SavedPageChange"]): Promise<void> {
   queryClient.setQueryData(KEY, await unwrap(api.PATCH(PATH, { body })));
 }
 
-/** Saves the report on screen under a name, or removes it if it is saved. */
-export function SaveReport() {
-  const path = useReportUrl().href({});
-  const all = useSavedReports();
-  const saved = all.find((report) => report.path === path);
+interface SavePageProps {
+  section: Section;
+  path: string;
+  title: string;
+  description: string;
+}
+
+/** Saves the page at `path` under a name, or removes it if it is saved. */
+export function SavePage({ section, path, title, description }: SavePageProps) {
+  const all = useSavedPages(section);
+  const saved = all.find((page) => page.path === path);
   const [name, setName] = useState<string>();
   const close = () => setName(undefined);
   const save = useMutation({
@@ -35,12 +48,13 @@ export function SaveReport() {
   const isPhone = useIsPhone();
   function press() {
     if (!saved) return setName("");
-    const onSuccess = () => toast(t("reports.saved.removed", { name: saved.name }), { undo: () => save.mutate(saved) });
-    save.mutate({ name: saved.name }, { onSuccess });
+    const onSuccess = () =>
+      toast(t("common.savedPage.removed", { name: saved.name }), { undo: () => save.mutate(saved) });
+    save.mutate({ path }, { onSuccess });
   }
-  const label = t(saved ? "reports.saved.remove" : "reports.saved.add");
+  const label = saved ? t("common.savedPage.remove") : title;
   const trigger = { icon: saved ? BookmarkX : Bookmark, onPress: press };
-  const replaces = all.some((report) => report.name === name?.trim());
+  const replaces = all.some((page) => page.name === name?.trim());
   const footer = (
     <>
       <Button slot="close">{t("common.cancel")}</Button>
@@ -62,8 +76,8 @@ export function SaveReport() {
         <Dialog
           isOpen
           size="sm"
-          title={t("reports.saved.add")}
-          description={t("reports.saved.hint")}
+          title={title}
+          description={description}
           onOpenChange={close}
           onSubmit={() => save.mutate({ name, path })}
           footer={footer}
@@ -72,8 +86,8 @@ export function SaveReport() {
             isRequired
             autoFocus
             maxLength={64}
-            label={t("reports.saved.name")}
-            description={replaces ? t("reports.saved.replaces") : undefined}
+            label={t("common.savedPage.name")}
+            description={replaces ? t("common.savedPage.replaces") : undefined}
             value={name}
             onChange={setName}
           />

@@ -19,6 +19,7 @@ use protocol::access::{Identity, Permission};
 use protocol::conversation::{Conversation, ConversationPage};
 use protocol::limits::{PAGE_MAX, SEARCH_TEXT_MAX_CHARS};
 use routing::conditions::{Conditions, Field, Usage};
+use routing::conversation::channels::LOGGED_AS;
 use routing::helpdesk::ACTIVITY_SINCE;
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId, TenantId};
 use routing::limits::PRIORITY_MAX;
@@ -143,6 +144,9 @@ pub struct ConversationListParams {
     pub queue: Option<QueueId>,
     /// The conversation's channel.
     pub channel: Option<String>,
+    /// The kind of a ticket that staff logged, `phone` or `task`. Its `channel` says only how a reply would be sent.
+    #[param(pattern = "^(phone|task)$")]
+    pub logged_as: Option<String>,
     /// A comma-separated list of tags, all of which the conversation must have.
     pub tag: Option<String>,
     /// A custom field or attribute and its exact value, as `name:value`.
@@ -210,6 +214,14 @@ pub(crate) fn search_text(text: Option<&str>) -> Result<String, Problem> {
             "`text` must be at most {SEARCH_TEXT_MAX_CHARS} characters long"
         ))),
     }
+}
+
+/// Checks the number of tags in a `tag` parameter.
+pub(crate) fn check_tag_count(count: usize) -> Result<(), Problem> {
+    if count > TAGS_MAX {
+        return Err(bad_parameter(format!("`tag` can list at most {TAGS_MAX} tags")));
+    }
+    Ok(())
 }
 
 /// Parses a `field` parameter into a list of (name, value).
@@ -363,9 +375,7 @@ impl ConversationListParams {
         };
         let tags = self.tag.iter().flat_map(|tags| tags.split(','));
         let tags: Vec<String> = tags.map(str::to_owned).collect();
-        if tags.len() > TAGS_MAX {
-            return Err(bad_parameter(format!("`tag` can list at most {TAGS_MAX} tags")));
-        }
+        check_tag_count(tags.len())?;
         let bounds = |from_ms, until_ms| TimeBounds { from_ms, until_ms };
         // A deleted conversation is stored as a kind of spam.
         let hides_spam = self.number.is_none() && self.deleted != Some(true);
@@ -393,6 +403,11 @@ impl ConversationListParams {
             updated: bounds(self.updated_from_ms, self.updated_until_ms),
             closed: bounds(self.closed_from_ms, self.closed_until_ms),
         };
+        match self.logged_as.as_deref() {
+            None => {}
+            Some(kind @ ("phone" | "task")) => criteria.fields.push((LOGGED_AS.to_owned(), kind.to_owned())),
+            Some(_) => return Err(bad_parameter("`logged_as` must be `phone` or `task`")),
+        }
         self.apply_ages(&mut criteria, present_ms());
         if is_set("needs_reply", self.needs_reply.as_deref())? {
             criteria.require_needs_reply();

@@ -1,8 +1,9 @@
 import { ChevronDown } from "lucide-react";
 import { useId } from "react";
 import styles from "@/contacts/Forms.module.css";
+import { FieldInput } from "@/conversation/dialogs/required";
 import { AssigneePicker, TagPicker } from "@/conversation/pickers";
-import { displayName, useDirectory, useSession } from "@/data";
+import { displayName, useDirectory, useResources, useSession } from "@/data";
 import { t } from "@/i18n";
 import { Button, PRIORITIES, priorityLabel, Select } from "@/ui";
 
@@ -13,6 +14,8 @@ export interface TicketChoices {
   queue?: string;
   priority?: number;
   tags?: string[];
+  /** The texts in the inputs of conversation fields, by name. */
+  texts?: Record<string, string>;
 }
 
 const BY_RULES = "rules";
@@ -27,7 +30,8 @@ export function TicketProperties({
   const id = useId();
   const me = useSession().agent;
   const { agents = [], queues = [] } = useDirectory().data ?? {};
-  const { assignee = me, queue, priority, tags = [] } = value;
+  const { assignee = me, queue, priority, tags = [], texts = {} } = value;
+  const fields = useResources("conversation_field").data ?? [];
   const byRules = { id: BY_RULES, label: t("conversation.ticket.byRules") };
   const caption = (name: string, text: string) => (
     <span id={`${id}-${name}`} className={styles.label}>
@@ -70,6 +74,15 @@ export function TicketProperties({
           {trigger("tags", tags.map((tag) => displayName("tag", tag)).join(", ") || t("common.none"))}
         </TagPicker>
       </div>
+      {fields.map(({ name, resource }) => (
+        <FieldInput
+          key={name}
+          name={name}
+          field={resource}
+          value={texts[name] ?? ""}
+          onChange={(text) => onChange({ texts: { ...texts, [name]: text } })}
+        />
+      ))}
     </div>
   );
 }

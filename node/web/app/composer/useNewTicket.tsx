@@ -4,9 +4,19 @@ import { ContactPicker } from "@/contacts/ContactPicker";
 import { addressOn, contactName, isExternalId } from "@/contacts/display";
 import { useContact } from "@/contacts/queries";
 import { NewContactButton } from "@/conversation/dialogs/NewContactButton";
+import { fieldValue } from "@/conversation/dialogs/required";
 import { useSubmission } from "@/conversation/dialogs/useSubmission";
 import { useChannelAccounts } from "@/conversation/queries";
-import { api, errorMessage, getSession, refreshLists, storageKey, unwrap, updateConversation } from "@/data";
+import {
+  api,
+  errorMessage,
+  getSession,
+  refreshLists,
+  storageKey,
+  unwrap,
+  updateConversation,
+  useResources,
+} from "@/data";
 import { t } from "@/i18n";
 import { followLink } from "@/navigation/links";
 import { Banner, Checkbox, channelLabel, TextField, toast } from "@/ui";
@@ -42,6 +52,7 @@ export function useNewTicket(customer: string | undefined, onCreated: () => void
     () => readStored<Fields>(key) ?? { customer, subject: "", note: "", idempotencyKey: newKey() },
   );
   const contact = useContact(fields.customer).data;
+  const definitions = useResources("conversation_field").data ?? [];
   // Other services accept a first message only as a template, or not at all.
   const account = useChannelAccounts()
     .data?.filter((one) => (one.email || one.sms) && addressOn(one, contact))
@@ -53,6 +64,17 @@ export function useNewTicket(customer: string | undefined, onCreated: () => void
     const next = { ...fields, ...changed };
     setFields(next);
     writeStored(key, next.note || next.subject ? next : null);
+  }
+  /** Sets the fields of a ticket that already exists, so a failure must not look as if it did not. */
+  async function fillIn(id: string) {
+    const values = definitions.flatMap(({ name, resource }) => {
+      const text = fields.texts?.[name]?.trim();
+      return text ? [[name, fieldValue(text, resource)] as const] : [];
+    });
+    if (values.length === 0) return;
+    await updateConversation(id, { fields: Object.fromEntries(values) }).catch((error) =>
+      toast.error(t("conversation.ticket.fieldsNotSaved"), { description: errorMessage(error) }),
+    );
   }
   async function create() {
     const subject = fields.subject.trim();
@@ -76,6 +98,7 @@ export function useNewTicket(customer: string | undefined, onCreated: () => void
     });
     writeStored(key, null);
     const number = conversation?.number ?? id;
+    await fillIn(id);
     const isGivenAway = await handOver(id, fields.assignee);
     refreshLists();
     const { inbox, permissions } = getSession();

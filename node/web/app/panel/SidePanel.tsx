@@ -3,6 +3,7 @@ import { ArrowUpDown } from "lucide-react";
 import { type ReactNode, Suspense, startTransition, useEffect, useState } from "react";
 import { AiPart } from "@/ai/lazy";
 import { BESIDE_CONVERSATION } from "@/contacts/queries";
+import { isLogged } from "@/conversation/access";
 import { displayName, useCan, useDirectory, useResources } from "@/data";
 import { t } from "@/i18n";
 import { Isolated } from "@/navigation/Isolated";
@@ -47,7 +48,8 @@ export function SidePanel({ conversation, onInsert }: { conversation: Conversati
   // The user's order is stored by `id`, so it must not change.
   const section = (id: string, title: string, content: ReactNode) => ({ id, title, content });
   const lookup = (id: string, title: string, content: ReactNode) => section(id, title, isSettled && content);
-  const isLiveChat = conversation.channel === "web_chat" && conversation.phase !== "closed";
+  // A logged ticket becomes a chat only if the customer answers a reply.
+  const isChat = conversation.channel === "web_chat" && (conversation.phase !== "closed" || !isLogged(conversation));
   const defaults = [
     section(
       "contact",
@@ -59,7 +61,7 @@ export function SidePanel({ conversation, onInsert }: { conversation: Conversati
       ),
     ),
     section("details", t("panel.details"), <Details conversation={conversation} />),
-    lookup("visit", t("panel.visit.title"), <Suspense>{isLiveChat && <Visit conversation={conversation} />}</Suspense>),
+    lookup("visit", t("panel.visit.title"), <Suspense>{isChat && <Visit conversation={conversation} />}</Suspense>),
     section("sla", t("panel.sla.title"), <Sla conversation={conversation} />),
     section("summary", t("panel.summary"), <Summary conversation={conversation} />),
     section("ai", t("panel.aiTrace"), <AiPart part="trace" conversation={conversation} />),

@@ -54,6 +54,15 @@ function LocalTime({ timeZone }: { timeZone: string }) {
 
 /** The page that a customer in a web chat is on, the ones before it, their device and their local time. */
 export function Visit({ conversation }: { conversation: Conversation }) {
+  if (conversation.phase !== "closed") return <OpenVisit conversation={conversation} />;
+  return (
+    <Section title={t("panel.visit.title")} collapsible defaultExpanded={false}>
+      <p className={styles.fact}>{t("panel.visit.ended")}</p>
+    </Section>
+  );
+}
+
+function OpenVisit({ conversation }: { conversation: Conversation }) {
   const { data } = useWatchedQuery({
     queryKey: ["visit", conversation.conversation],
     topic: "visit",

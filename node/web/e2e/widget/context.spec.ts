@@ -55,6 +55,10 @@ test("the agent follows the visitor's pages, and sees their device and local tim
   expect(reports.join()).not.toContain("hunter2");
   await visit.scrollIntoViewIfNeeded();
   await checkScreen(ui.page, "visit", { sizes: [DESKTOP] });
+
+  await mia.update(id, { status: "resolved" });
+  await visit.getByRole("button", { name: "Visit", expanded: false }).click();
+  await expect(visit).toContainText("kept only until a chat is resolved");
 });
 
 test("an administrator limits attachments, and the widget says why it refuses one", async ({

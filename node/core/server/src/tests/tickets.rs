@@ -247,6 +247,31 @@ async fn slas_and_reports_count_a_logged_ticket_as_its_kind() {
 }
 
 #[tokio::test]
+async fn a_logged_call_is_listed_by_its_kind_and_keeps_its_channel() {
+    let rig = rig().await;
+    add_mailbox(&rig).await;
+    let to = json!({"address": "eve@example.org"});
+    let call = json!({"channel": "email", "to": to, "attributes": {"logged_as": "phone"}});
+    let call = log_ticket(&rig, call).await;
+    let task = log_ticket(&rig, json!({"customer": "ann", "attributes": {"logged_as": "task"}})).await;
+    for (filter, expected) in [
+        ("logged_as=phone", vec![call.as_str()]),
+        ("logged_as=phone&status=open", vec![call.as_str()]),
+        ("logged_as=task", vec![task.as_str()]),
+        ("channel=email", vec![call.as_str()]),
+        ("channel=phone", vec![]),
+    ] {
+        let url = format!("/v1/conversations?{filter}");
+        let page = rig.get(&url, &supervisor()).await.ok();
+        let rows = page["conversations"].as_array().unwrap().iter();
+        let found: Vec<&str> = rows.map(|row| row["conversation"].as_str().unwrap()).collect();
+        assert_eq!(found, expected, "{filter}");
+    }
+    let refused = rig.get("/v1/conversations?logged_as=fax", &supervisor()).await;
+    assert_eq!(refused.problem(), (400, "bad_parameter"));
+}
+
+#[tokio::test]
 async fn a_split_copies_the_message_and_its_files_and_redaction_and_erasure_reach_both() {
     let (rig, ann, aiko, sue) = (rig().await, customer("ann"), agent("aiko"), supervisor());
     let (id, _) = rig.assigned_conversation().await;

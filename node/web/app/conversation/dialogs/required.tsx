@@ -10,22 +10,26 @@ interface InputProps {
   name: string;
   field?: Schemas["CustomField"];
   value?: string;
-  autoFocus: boolean;
+  isRequired?: boolean;
+  autoFocus?: boolean;
   onChange: (value: string) => void;
 }
 
-function RequiredInput({ name, field, value, ...props }: InputProps) {
+/** The input for a conversation field. `fieldValue` converts its text. */
+export function FieldInput({ name, field, value, ...props }: InputProps) {
   const common = {
     ...props,
     label: displayName("conversation_field", name),
     description: field?.description,
-    isRequired: true,
   };
   const items =
     field?.type === "bool"
       ? (["yes", "no"] as const).map((id) => ({ id, label: t(`conversation.required.${id}`) }))
       : field?.choices?.map((id) => ({ id, label: id }));
-  if (items?.length) return <Select<string> {...common} items={items} value={value} />;
+  if (items?.length) {
+    const none = props.isRequired ? [] : [{ id: "", label: t("common.none") }];
+    return <Select<string> {...common} items={[...none, ...items]} value={value} />;
+  }
   return (
     <TextField
       {...common}
@@ -36,24 +40,27 @@ function RequiredInput({ name, field, value, ...props }: InputProps) {
   );
 }
 
+/** Converts the text of a `FieldInput` to the API's type. */
+export function fieldValue(text: string, field?: Schemas["CustomField"]): Schemas["Attribute"] {
+  return field?.type === "number" ? Number(text) : field?.type === "bool" ? text === "yes" : text;
+}
+
 /** Returns the inputs for the conversation fields with these names, and their values in the API's types. */
 export function useFieldInputs(names: string[]) {
   const definitions = useResources("conversation_field").data;
   const [texts, setTexts] = useState<Record<string, string>>({});
   const fields = names.map((name) => ({ name, field: definitions?.find((one) => one.name === name)?.resource }));
   const inputs = fields.map(({ name, field }, index) => (
-    <RequiredInput
+    <FieldInput
       key={name}
+      isRequired
       {...{ name, field }}
       autoFocus={index === 0}
       value={texts[name]}
       onChange={(text) => setTexts((before) => ({ ...before, [name]: text }))}
     />
   ));
-  const values = fields.map(({ name, field }) => {
-    const text = texts[name]?.trim() ?? "";
-    return [name, field?.type === "number" ? Number(text) : field?.type === "bool" ? text === "yes" : text] as const;
-  });
+  const values = fields.map(({ name, field }) => [name, fieldValue(texts[name]?.trim() ?? "", field)] as const);
   return { inputs, values: Object.fromEntries(values) };
 }
 

@@ -8,7 +8,7 @@ import { ConditionsDialog, ConditionsLabel } from "./conditions";
 import { DateRangeForm, describeRange } from "./DateRangeForm";
 import { DATE_FIELDS, type DateField, readRange, writeRange } from "./dates";
 import styles from "./Filters.module.css";
-import { type Facet, FLAGS, selectedValues, useFacets, valueLabel } from "./facets";
+import { type Facet, FLAGS, facetChange, facetValue, selectedValues, useFacets, valueLabel } from "./facets";
 import { type Overrides, toggleInList } from "./filter";
 import { RECORDS, type RecordKey, RecordList, useRecordName } from "./records";
 
@@ -150,7 +150,7 @@ interface FilterChipsProps {
 /** The conditions of a filter, each of which can be edited in place. */
 export function FilterChips({ filter, onChange, showUnset, isForView }: FilterChipsProps) {
   const readsContacts = useCan("contacts:read");
-  const facets = useFacets().filter(({ key, items }) => filter[key] || (showUnset && items.length > 0));
+  const facets = useFacets().filter((facet) => facetValue(facet, filter) || (showUnset && facet.items.length > 0));
   return (
     <div className={styles.chips}>
       {DATE_FIELDS.filter((field) => showUnset || describeRange(readRange(filter, field))).map((field) => (
@@ -177,8 +177,8 @@ export function FilterChips({ filter, onChange, showUnset, isForView }: FilterCh
         <FacetChip
           key={facet.key}
           facet={facet}
-          value={filter[facet.key]}
-          onChange={(value) => onChange({ [facet.key]: value })}
+          value={facetValue(facet, filter)}
+          onChange={(value) => onChange(facetChange(facet, value))}
         />
       ))}
       {RECORDS.filter(({ key }) => filter[key] || (showUnset && readsContacts)).map(({ key }) => (

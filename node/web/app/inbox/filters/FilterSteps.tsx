@@ -6,7 +6,7 @@ import { type PickerItem, PickerList, SearchField } from "@/ui";
 import { DateRangeForm } from "./DateRangeForm";
 import { DATE_FIELDS, readRange, writeRange } from "./dates";
 import styles from "./Filters.module.css";
-import { FLAGS, selectedValues, useFacets } from "./facets";
+import { FLAGS, facetChange, facetValue, selectedValues, useFacets } from "./facets";
 import { type Overrides, toggleInList } from "./filter";
 import { readOperators, senderIn } from "./operators";
 import { RECORDS, RecordList } from "./records";
@@ -76,7 +76,7 @@ export function FilterSteps({ filter, onChange, onAdvanced }: FilterStepsProps) 
       <PickerList label={t("inbox.filter.by")} placeholder={t("inbox.filter.by")} items={items} onSelect={choose} />
     );
   }
-  const value = filter[facet.key];
+  const value = facetValue(facet, filter);
   return (
     <PickerList
       key={facet.key}
@@ -85,7 +85,7 @@ export function FilterSteps({ filter, onChange, onAdvanced }: FilterStepsProps) 
       items={facet.items}
       multiple={facet.multiple}
       selected={selectedValues(facet, value)}
-      onSelect={(id) => onChange({ [facet.key]: facet.multiple ? toggleInList(value, id) : id })}
+      onSelect={(id) => onChange(facetChange(facet, facet.multiple ? toggleInList(value, id) : id))}
     />
   );
 }

@@ -18,7 +18,7 @@ import { displayName, namedChoices, useDirectory, useResources } from "@/data";
 import { t } from "@/i18n";
 import { Avatar, ChannelIcon, channelLabel, type PickerItem, PriorityIcon, STATUS_ICONS, statusLabel } from "@/ui";
 import { useViews } from "../views/queries";
-import { type FilterKey, splitList } from "./filter";
+import { type FilterKey, type Overrides, splitList } from "./filter";
 
 /** A property that conversations can be filtered by, with its possible values. */
 export interface Facet {
@@ -42,6 +42,9 @@ const IDLE_HOURS = [1, 4, 24, 48, 72, 168, 336, 720];
 
 const describeHours = (count: number) =>
   count > 24 && count % 24 === 0 ? t("inbox.filter.days", { count: count / 24 }) : t("inbox.filter.hours", { count });
+
+/** Marks the channel facet's values that are kinds of logged tickets, which have a parameter of their own. */
+const LOGGED = "logged_as:";
 
 /** Returns the facets of the workspace. One that the workspace does not use has no items. */
 export function useFacets(): Facet[] {
@@ -74,7 +77,15 @@ export function useFacets(): Facet[] {
       key: "channel",
       label: t("inbox.filter.channel"),
       icon: MessagesSquare,
-      items: channels.map((id) => ({ id, label: channelLabel(id), leading: <ChannelIcon channel={id} /> })),
+      items: [
+        ...channels.map((id) => ({ id, label: channelLabel(id), leading: <ChannelIcon channel={id} /> })),
+        ...["phone", "task"].map((kind) => ({
+          id: LOGGED + kind,
+          label: channelLabel(kind),
+          leading: <ChannelIcon channel={kind} />,
+          section: t("inbox.filter.logged"),
+        })),
+      ],
     },
     { key: "tag", label: t("inbox.filter.tag"), icon: Tag, multiple: true, items: namedChoices("tag", tags) },
     {
@@ -114,6 +125,18 @@ export function useFacets(): Facet[] {
       items: IDLE_HOURS.map((hours) => ({ id: String(hours), label: describeHours(hours) })),
     },
   ];
+}
+
+export function facetValue({ key }: Facet, filter: Overrides): string | undefined {
+  return key === "channel" && filter.logged_as ? LOGGED + filter.logged_as : filter[key];
+}
+
+/** Returns the change that gives a facet a value. An empty one removes the condition. */
+export function facetChange({ key }: Facet, value: string): Overrides {
+  if (key !== "channel") return { [key]: value };
+  return value.startsWith(LOGGED)
+    ? { channel: "", logged_as: value.slice(LOGGED.length) }
+    : { channel: value, logged_as: "" };
 }
 
 export function selectedValues(facet: Facet, value: string | undefined): string[] {

@@ -8,6 +8,7 @@ const FILTER_KEYS = [
   "team",
   "queue",
   "channel",
+  "logged_as",
   "tag",
   "priority_min",
   "field",

@@ -49,7 +49,10 @@ test("an agent tags a contact, marks spam and blocks, and unblocks from the list
   await mia.update(email.id, { assignee: await mia.id() });
   const ui = agentInbox(await open(mia, email.path));
   await ui.panel.getByRole("button", { name: "Edit contact" }).click();
-  await ui.dialog.getByRole("textbox", { name: "Tags" }).fill("VIP, Reseller");
+  await ui.dialog.getByRole("button", { name: "Add tag" }).click();
+  await ui.page.getByRole("combobox", { name: "Tags" }).fill("Reseller");
+  await ui.option("Create").click();
+  await expect(ui.dialog).toHaveCount(1);
   await ui.submit("Save");
   await expect(ui.panel.getByText("Reseller", { exact: true })).toBeVisible();
 

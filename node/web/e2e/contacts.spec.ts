@@ -49,6 +49,7 @@ test("task 24: an agent looks up, edits and creates a contact", async ({ workspa
     /^Merge/,
     "Print",
     /^Export.*Ask a supervisor/,
+    "Unsubscribe from campaigns",
     /^Block/,
     /^Erase.*Ask a supervisor/,
   ]);

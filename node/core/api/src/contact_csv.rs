@@ -10,7 +10,7 @@ use engine::http::caller::Staff;
 use engine::http::input::QueryParams;
 use engine::http::stream_access::StreamAccess;
 use engine::query::SearchContacts;
-use engine::query::customers::Profile;
+use engine::query::customers::{Profile, TAGS, UNSUBSCRIBED};
 use engine::reports::spreadsheet::escape_formula;
 use engine::service::scope;
 use engine::{AppState, routes};
@@ -27,8 +27,8 @@ use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::contact_input::{EMAIL, PHONE_CHANNELS};
-use crate::conversation_list::search_text;
-use crate::customers::{ContactValidator, TAGS, selection};
+use crate::conversation_list::{field_filter, search_text};
+use crate::customers::{ContactValidator, require_tags, selection};
 
 /// The columns before those that hold one field each.
 const COLUMNS: [&str; 7] = [
@@ -54,6 +54,11 @@ pub struct ContactExportParams {
     /// Words that must all occur in a contact, as in `GET /v1/contacts`.
     #[param(max_length = 200)]
     pub text: Option<String>,
+    /// A custom field and its exact value, as `name:value`.
+    #[param(pattern = ":")]
+    pub field: Option<String>,
+    /// A comma-separated list of tags, as in `GET /v1/contacts`.
+    pub tag: Option<String>,
     /// The ID of the company whose contacts to export.
     pub company: Option<String>,
 }
@@ -78,18 +83,24 @@ pub async fn export(
     request_headers: HeaderMap,
 ) -> Result<Response, Problem> {
     identity.require(Permission::ContactsRead)?;
-    let search = SearchContacts {
+    let mut search = SearchContacts {
         text: search_text(params.text.as_deref())?,
+        fields: field_filter(params.field.as_deref())?,
         selection: selection(&state, &identity, params.company.as_deref()).await?,
         scope: scope::contact_scope(&*state.backend, &identity).await?,
         limit: PAGE_MAX,
         ..SearchContacts::default()
     };
+    if let Some(list) = &params.tag {
+        require_tags(&state, identity.tenant, &mut search, list).await?;
+    }
     let mut fields = [JOB_TITLE, LOCATION, NOTES].map(str::to_owned).to_vec();
     fields.extend(ContactValidator::of(&state, identity.tenant).await?.custom_fields());
     // Last, so that the columns of version 1.0 keep their positions.
-    if fields.iter().all(|name| name != TAGS) {
-        fields.push(TAGS.to_owned());
+    for added in [TAGS, UNSUBSCRIBED] {
+        if fields.iter().all(|name| name != added) {
+            fields.push(added.to_owned());
+        }
     }
     let mut start = "\u{feff}".as_bytes().to_vec();
     start.extend(encode(

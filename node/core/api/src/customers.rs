@@ -8,8 +8,8 @@ use engine::executor::list_resources;
 use engine::http::caller::{Caller, Staff, verify};
 use engine::http::input::{JsonBody, PathParams, QueryParams, page_limit};
 use engine::http::tenant_routes::PathId;
-use engine::query::customers::Profile;
-use engine::query::{self, ContactSelection, FoundContacts, PageInfo};
+use engine::query::customers::{PRIMARY_ADDRESSES, Profile, TAGS, UNSUBSCRIBED, tags_in};
+use engine::query::{self, ContactSelection, FoundContacts, PageInfo, SearchContacts};
 use engine::service::addresses::{ChannelDrivers, normalize_email};
 use engine::service::companies::visible_company;
 use engine::service::receipt::ReceiptBody;
@@ -27,7 +27,7 @@ use routing::command::{Command, IdempotencyKey, Value};
 use routing::conversation::verification::VerificationSource;
 use routing::event::ConversationView;
 use routing::ids::{Channel, ConversationId, CustomerId, TenantId};
-use routing::platform::contacts::{BUILT_IN_FIELDS, ContactUpdate, field_max_bytes};
+use routing::platform::contacts::{BUILT_IN_FIELDS, ContactUpdate, NOTES, field_max_bytes};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -36,14 +36,10 @@ use utoipa_axum::router::OpenApiRouter;
 use crate::contact_blocking::blocked_contacts;
 use crate::contact_corrections::correct_chats;
 use crate::contact_input::{conflict, new_record_number};
-use crate::conversation_list::{field_filter, search_text, with_summary};
+use crate::conversation_list::{check_tag_count, field_filter, search_text, with_summary};
 
 /// The length of a transcript's beginning in which to look for the customer's first message.
 const OPENING_ENTRIES: usize = 16;
-
-/// The text field with a contact's tags, separated by commas. It is not in `BUILT_IN_FIELDS`, which replaying an import
-/// depends on.
-pub(super) const TAGS: &str = "tags";
 
 /// Returns the routes that manage contacts.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -98,6 +94,9 @@ pub struct ContactCompany {
     pub name: String,
     /// The verification of the field or email address that links the contact to the company.
     pub verification: Verification,
+    /// The notes on the company, if it has any. Only `GET /v1/contacts/{customer}` sets them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub notes: Option<String>,
 }
 
 /// A merge that can be undone.
@@ -177,6 +176,11 @@ pub struct ContactListParams {
     /// A custom field and its exact value, as `name:value`.
     #[param(pattern = ":")]
     pub field: Option<String>,
+    /// A comma-separated list of up to 20 tags, all of which the contact must have in any letter case. It needs log
+    /// version 2.
+    pub tag: Option<String>,
+    /// If `true`, returns only the contacts that have a tag. It needs log version 2.
+    pub tagged: Option<bool>,
     /// The ID of the company whose contacts to list.
     pub company: Option<String>,
     /// If `true`, returns the blocked contacts. Other filters are ignored, and `total` counts only the returned page.
@@ -199,9 +203,9 @@ pub struct ContactListParams {
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ContactUpdateRequest {
-    /// The fields to set, keyed by name. `name`, `job_title`, `location`, `notes`, `company_id` and `tags` (separated by
-    /// commas) are built in. Others must be defined by a `customer_field` resource. A `null` value clears the field, and
-    /// omitted fields are unchanged.
+    /// The fields to set, keyed by name. `name`, `job_title`, `location`, `notes`, `company_id`, `tags` (separated by
+    /// commas), `primary_email`, `primary_phone` and the boolean `unsubscribed` are built in. Others must be defined by a
+    /// `customer_field` resource. A `null` value clears the field, and omitted fields are unchanged.
     #[schema(value_type = BTreeMap<String, AttributeOrNull>)]
     pub fields: BTreeMap<String, Option<Attribute>>,
     /// The addresses to add to the contact. They count as verified if you have `contacts:merge` and see all queues,
@@ -269,6 +273,7 @@ impl From<Profile> for Contact {
                 company: company.id.0,
                 name: company.name,
                 verification: company.source.into(),
+                notes: None,
             }),
             provided: provided.collect(),
             merges: merges.collect(),
@@ -300,6 +305,23 @@ pub(super) async fn selection(
         Some(company) => ContactSelection::members_of(&visible_company(state, identity, company).await?),
         None => ContactSelection::Contacts,
     })
+}
+
+/// Narrows `search` to the contacts that have a tag, and all those in the comma-separated `list`.
+pub(super) async fn require_tags(
+    state: &AppState,
+    tenant: TenantId,
+    search: &mut SearchContacts,
+    list: &str,
+) -> Result<(), Problem> {
+    let tags = tags_in(list);
+    check_tag_count(tags.len())?;
+    state
+        .backend
+        .require_version(tenant, SearchContacts::TAGS_SINCE)
+        .await?;
+    search.require_tags(tags);
+    Ok(())
 }
 
 /// Returns a page of contacts, or the contacts that have the requested address.
@@ -334,7 +356,7 @@ async fn page(state: &AppState, identity: &Identity, params: ContactListParams) 
             FoundContacts { found: visible, page }
         }
         (None, scope) => {
-            let search = query::SearchContacts {
+            let mut search = SearchContacts {
                 selection: selection(state, identity, params.company.as_deref()).await?,
                 recent_first: params.sort.is_some(),
                 text: search_text(params.text.as_deref())?,
@@ -343,6 +365,9 @@ async fn page(state: &AppState, identity: &Identity, params: ContactListParams) 
                 cursor: params.cursor,
                 limit,
             };
+            if params.tag.is_some() || params.tagged == Some(true) {
+                require_tags(state, tenant, &mut search, params.tag.as_deref().unwrap_or_default()).await?;
+            }
             state.query(tenant, search).await?
         }
     };
@@ -414,14 +439,18 @@ impl ContactValidator {
         }
         let error = match self.fields.get(name) {
             Some(CustomerField(field)) => field.value_error(value),
-            None if name == TAGS || BUILT_IN_FIELDS.contains(&name) => {
+            None if name == UNSUBSCRIBED => {
+                (!matches!(value, Value::Bool(_))).then(|| "expected `true` or `false`".to_owned())
+            }
+            None if name == TAGS || PRIMARY_ADDRESSES.contains(&name) || BUILT_IN_FIELDS.contains(&name) => {
                 (!matches!(value, Value::Text(_))).then(|| "expected a string".to_owned())
             }
             None => {
                 let defined = self.fields.keys().map(String::as_str).take(20);
                 let known = defined
                     .chain(BUILT_IN_FIELDS)
-                    .chain([TAGS])
+                    .chain([TAGS, UNSUBSCRIBED])
+                    .chain(PRIMARY_ADDRESSES)
                     .collect::<Vec<_>>()
                     .join(", ");
                 let advice = format!("define it as a `customer_field` resource, or use one of {known}");
@@ -553,10 +582,17 @@ pub async fn get(
     let blocked = (state.blocklists)
         .blocks_contact(&*state.backend, identity.tenant, &profile.customer)
         .await?;
-    Ok(axum::Json(Contact {
+    let mut contact = Contact {
         blocked,
         ..Contact::from(profile)
-    }))
+    };
+    // A caller who sees a contact also sees its company.
+    if let Some(company) = &mut contact.company {
+        let stored = query::Contact(CustomerId(company.company.clone()));
+        let stored = state.query(identity.tenant, stored).await?;
+        company.notes = stored.and_then(|stored| stored.text(NOTES).map(str::to_owned));
+    }
+    Ok(axum::Json(contact))
 }
 
 /// Updates a contact's fields and addresses.

@@ -323,6 +323,10 @@ pub(crate) fn known_address(start: &Start, kind: AddressKind, profile: Option<&P
     if kind == AddressKind::Phone && addresses.iter().any(is_number) {
         addresses.retain(is_number);
     }
+    let is_primary = |address: &String| profile.is_some_and(|profile| profile.is_primary(address));
+    if addresses.iter().any(is_primary) {
+        addresses.retain(is_primary);
+    }
     if addresses.len() > 1 {
         let detail = "the customer has several addresses on this channel: set `to.address`";
         return Err(Problem::invalid("ambiguous_address", "/to/address", detail));

@@ -79,9 +79,9 @@ fn unknown(name: &str) -> Problem {
 ///
 /// # Errors
 ///
-/// Returns 404 `unknown_campaign` if the campaign does not exist, 409 `no_consent` if the recipient has not opted in,
-/// or 422 `invalid_value` if a template value is missing or the time zone is invalid. On a service with message
-/// templates, returns 422 `template_required`, `unknown_template`, `template_not_approved` or `invalid_template_values`.
+/// Returns 404 `unknown_campaign` if the campaign does not exist, 409 `no_consent` if the recipient has not opted in or
+/// is unsubscribed, or 422 `invalid_value` if a template value is missing or the time zone is invalid. On a service with
+/// message templates, returns 422 `template_required`, `unknown_template`, `template_not_approved` or `invalid_template_values`.
 ///
 /// Returns 429 with `Retry-After` if the message can be sent later:
 ///
@@ -141,15 +141,7 @@ pub(crate) async fn send_to_recipient(
         None => format(&message.text),
     };
     let channel = Channel(account.channel);
-    let question = query::ContactsByAddress {
-        channel: channel.clone(),
-        address: address.clone(),
-    };
-    let known = state.query(tenant, question).await?.into_iter().next();
-    if !wants(&campaign, known.as_ref()) {
-        let detail = "the recipient has not opted in to this campaign, or has opted out";
-        return Err(Problem::new(StatusCode::CONFLICT, "no_consent", detail));
-    }
+    let known = consenting_contact(state, tenant, &campaign, &channel, &address).await?;
     let zone = to.time_zone.as_deref().unwrap_or(&campaign.time_zone);
     let waits_ms = campaign.waits_ms(zone, now_ms());
     match waits_ms.map_err(|wrong| Problem::invalid("invalid_value", "/time_zone", wrong))? {
@@ -213,6 +205,30 @@ pub(crate) async fn send_to_recipient(
         "not_due" => retry_later("too_fast", "the campaign's send rate is exceeded; retry later", pace_ms),
         _ => problem,
     })
+}
+
+/// Returns the contact whose verified address this is, if any. Fails with `no_consent` if the campaign may not write to it.
+async fn consenting_contact(
+    state: &AppState,
+    tenant: TenantId,
+    campaign: &Campaign,
+    channel: &Channel,
+    address: &str,
+) -> Result<Option<Profile>, Problem> {
+    let key = (channel.clone(), address.to_owned());
+    let (channel, address) = key.clone();
+    let all = state
+        .query(tenant, query::ContactsByAnyAddress { channel, address })
+        .await?;
+    // Only consent needs a verified address. A request to stop counts from anyone who has the address.
+    let is_unsubscribed = all.iter().any(Profile::is_unsubscribed);
+    let is_owner = |contact: &Profile| contact.addresses.get(&key).is_some_and(|source| source.is_verified());
+    let known = all.into_iter().find(is_owner);
+    if is_unsubscribed || !wants(campaign, known.as_ref()) {
+        let detail = "the recipient has not opted in to this campaign, or has opted out";
+        return Err(Problem::new(StatusCode::CONFLICT, "no_consent", detail));
+    }
+    Ok(known)
 }
 
 fn wants(campaign: &Campaign, known: Option<&Profile>) -> bool {

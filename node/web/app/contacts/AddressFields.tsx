@@ -2,8 +2,9 @@ import type { Schemas } from "@kaiwa/sdk";
 import { Plus, X } from "lucide-react";
 import { t } from "@/i18n";
 import { Button, channelLabel, IconButton, Menu, MenuItem, MenuTrigger, TextField } from "@/ui";
-import { PHONE_CHANNELS } from "./display";
+import { emailOf, PHONE_CHANNELS, phoneOf } from "./display";
 import styles from "./Forms.module.css";
+import type { Contact } from "./queries";
 
 type Address = Schemas["CustomerAddress"];
 
@@ -43,6 +44,26 @@ export function addressChanges(before: Address[], rows: AddressRow[]) {
       .filter((one) => !others.some(({ channel, address }) => channel === one.channel && address === one.address))
       .map(({ channel, address }) => ({ channel, address }));
   return { add_addresses: without(after, before), remove_addresses: without(before, after) };
+}
+
+const PRIMARIES = [
+  { field: "primary_email", channels: ["email"], currentOf: emailOf },
+  { field: "primary_phone", channels: PHONE_CHANNELS, currentOf: phoneOf },
+];
+
+/**
+ * Returns the addresses that can be the primary one of each kind, and the value of its field, which is `null` without a
+ * choice. `chosen` has the keys of rows, so that a choice follows the correction of its address.
+ */
+export function primaryChoices(contact: Contact | undefined, rows: AddressRow[], chosen: Record<string, number>) {
+  return PRIMARIES.map(({ field, channels, currentOf }) => {
+    const filled = rows.filter((row) => channels.includes(row.channel) && normalize(row));
+    const current = contact && currentOf(contact)?.address;
+    const row =
+      filled.find(({ key }) => key === chosen[field]) ?? filled.find(({ stored }) => stored === current) ?? filled[0];
+    const keys = new Map(filled.map((one) => [normalize(one), one.key]));
+    return { field, keys, value: row && keys.size > 1 ? normalize(row) : null };
+  });
 }
 
 function validate(row: AddressRow): string | null {

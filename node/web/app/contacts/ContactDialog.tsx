@@ -3,14 +3,16 @@ import { useState } from "react";
 import { api, unwrap, useCanInAllQueues, useResources } from "@/data";
 import { FormDialog } from "@/forms/FormDialog";
 import { t } from "@/i18n";
-import { Select, TextField } from "@/ui";
-import { AddressFields, addressChanges, addressRows } from "./AddressFields";
+import { Checkbox, Select, TextField } from "@/ui";
+import { AddressFields, addressChanges, addressRows, primaryChoices } from "./AddressFields";
 import { withUndo } from "./actions";
 import { CompanyPicker } from "./CompanyPicker";
-import { editableAddresses, fieldLabel, fieldText } from "./display";
+import { CustomInput } from "./CustomInput";
+import { editableAddresses, fieldLabel } from "./display";
 import styles from "./Forms.module.css";
-import { type CustomField, customFields, parseValue } from "./fields";
+import { customFields, parseValue } from "./fields";
 import { type CompanyRef, type Contact, refreshContacts, updateContact } from "./queries";
+import { TagsField } from "./TagFields";
 
 interface ContactDialogProps {
   /** The contact to edit. Omit it to create one. */
@@ -26,6 +28,13 @@ export function ContactDialog({ contact: current, onCreated, onClose }: ContactD
   const [edits, setEdits] = useState<Record<string, string>>({});
   const addresses = contact ? editableAddresses(contact) : [];
   const [rows, setRows] = useState(() => addressRows(addresses));
+  const [chosen, setChosen] = useState<Record<string, number>>({});
+  // A workspace can have a custom field of the same name.
+  const primaries = primaryChoices(contact, rows, chosen).filter(({ field }) =>
+    custom.every(({ name }) => name !== field),
+  );
+  const wasUnsubscribed = contact?.fields.unsubscribed === true;
+  const [isUnsubscribed, setUnsubscribed] = useState(wasUnsubscribed);
   const canCreateCompany = useCanInAllQueues("contacts:write");
   const verifies = useCanInAllQueues("contacts:merge");
   // A company without an ID is created on saving.
@@ -74,7 +83,13 @@ export function ContactDialog({ contact: current, onCreated, onClose }: ContactD
           : null;
     }
     if (company?.company !== contact?.company?.company) fields.company_id = await companyId();
-    const body = { fields, ...addressChanges(addresses, rows) };
+    if (isUnsubscribed !== wasUnsubscribed) fields.unsubscribed = isUnsubscribed;
+    const changes = addressChanges(addresses, rows);
+    const hasChanges = changes.add_addresses.length + changes.remove_addresses.length > 0;
+    for (const { field, value } of primaries) {
+      if ((hasChanges || field in chosen) && value !== (contact?.fields[field] ?? null)) fields[field] = value;
+    }
+    const body = { fields, ...changes };
     if (contact) return edit(contact, body);
     const created = await unwrap(api.POST("/v1/contacts", { body }));
     await refreshContacts();
@@ -92,6 +107,19 @@ export function ContactDialog({ contact: current, onCreated, onClose }: ContactD
       <TextField {...bind("name")} autoFocus autoComplete="off" maxLength={250} />
       <AddressFields rows={rows} onChange={setRows} />
       <div className={styles.columns}>
+        {primaries.map(
+          ({ field, keys, value }) =>
+            value && (
+              <Select
+                key={field}
+                label={fieldLabel(field)}
+                description={t("contacts.primaryHint")}
+                items={[...keys].map(([address, key]) => ({ id: key, label: address }))}
+                value={keys.get(value)}
+                onChange={(key) => setChosen({ ...chosen, [field]: key })}
+              />
+            ),
+        )}
         <CompanyPicker
           label={t("contacts.field.company")}
           value={company}
@@ -104,33 +132,11 @@ export function ContactDialog({ contact: current, onCreated, onClose }: ContactD
           <CustomInput key={field.name} field={field} {...bind(field.name)} />
         ))}
       </div>
-      <TextField {...bind("tags")} autoComplete="off" maxLength={250} description={t("contacts.tagsHint")} />
+      <TagsField {...bind("tags")} canCreate />
       <TextField {...bind("notes")} multiline description={t("contacts.notesHint")} />
+      <Checkbox isSelected={isUnsubscribed} onChange={setUnsubscribed} description={t("contacts.unsubscribedHint")}>
+        {t("contacts.field.unsubscribed")}
+      </Checkbox>
     </FormDialog>
-  );
-}
-
-function CustomInput({
-  field,
-  ...input
-}: {
-  field: CustomField;
-  label: string;
-  value: string;
-  onChange: (value: string) => void;
-}) {
-  const choices = field.type === "bool" ? [true, false] : (field.choices ?? []);
-  if (choices.length > 0) {
-    const items = choices.map((choice) => ({ id: String(choice), label: fieldText(choice) }));
-    return (
-      <Select {...input} description={field.description} items={[{ id: "", label: t("contacts.notSet") }, ...items]} />
-    );
-  }
-  return (
-    <TextField
-      {...input}
-      description={field.description}
-      {...(field.type === "number" && { type: "number", step: "any" })}
-    />
   );
 }

@@ -34,6 +34,7 @@ export function ContactHeading({
         {contact.fields.job_title && <p className={styles.muted}>{fieldText(contact.fields.job_title)}</p>}
         {/* The contact's own page has a banner instead. */}
         {isLink && contact.blocked && <Badge tone="danger">{t("contacts.blocked")}</Badge>}
+        {contact.fields.unsubscribed === true && <Badge>{t("contacts.field.unsubscribed")}</Badge>}
         {isSelfNamed && <p className={styles.hint}>{t("contacts.selfNamed")}</p>}
       </div>
       {children}

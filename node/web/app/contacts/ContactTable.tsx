@@ -2,7 +2,7 @@ import type { Schemas } from "@kaiwa/sdk";
 import { Link } from "@tanstack/react-router";
 import type { ReactNode } from "react";
 import { t } from "@/i18n";
-import { Avatar, Identifier, RelativeTime, useIsPhone } from "@/ui";
+import { Avatar, Checkbox, Identifier, RelativeTime, useIsPhone } from "@/ui";
 import { contactDetail, contactName, emailOf, fieldText, phoneOf } from "./display";
 import { tagsOf } from "./fields";
 import styles from "./Lists.module.css";
@@ -25,16 +25,39 @@ interface ContactTableProps {
   showsCompany?: boolean;
   /** A button at the end of each row. */
   action?: (contact: Contact) => ReactNode;
+  /** The IDs of the selected contacts. Without it, the rows have no checkboxes. */
+  selection?: { ids: ReadonlySet<string>; set: (ids: ReadonlySet<string>) => void };
   empty: ReactNode;
 }
 
-export function ContactTable({ query, showsCompany, action, empty }: ContactTableProps) {
+export function ContactTable({ query, showsCompany, action, selection, empty }: ContactTableProps) {
   const isPhone = useIsPhone();
+  const rows = query.data?.pages.flatMap((page) => page.customers) ?? [];
+  function checkbox(label: string, contacts: Contact[]) {
+    if (!selection) return null;
+    const count = contacts.filter(({ customer }) => selection.ids.has(customer)).length;
+    const change = (isSelected: boolean) => {
+      const ids = new Set(selection.ids);
+      for (const { customer } of contacts) ids[isSelected ? "add" : "delete"](customer);
+      selection.set(ids);
+    };
+    return (
+      <Checkbox
+        className="no-print"
+        aria-label={label}
+        isSelected={count === contacts.length}
+        isIndeterminate={count > 0 && count < contacts.length}
+        onChange={change}
+      />
+    );
+  }
   const columns: Column<Contact>[] = [
     {
       label: t("contacts.field.name"),
+      control: checkbox(t("directory.select.all"), rows),
       cell: (contact) => (
         <div className={styles.identity}>
+          {checkbox(t("directory.select.one", { name: contactName(contact) }), [contact])}
           <Avatar name={contact.name} />
           <div className="truncate">
             <Link to="/contacts/$id" params={{ id: contact.customer }}>
@@ -72,7 +95,6 @@ export function ContactTable({ query, showsCompany, action, empty }: ContactTabl
     cell: ({ last_conversation_at_ms: at }) => at && <RelativeTime at={at} />,
   });
   if (action) columns.push({ label: t("directory.actions"), width: "80px", cell: action });
-  const rows = query.data?.pages.flatMap((page) => page.customers) ?? [];
   return (
     <VirtualTable
       label={t("directory.title")}

@@ -16,17 +16,25 @@ import {
   usePageTitle,
 } from "@/ui";
 import { exportContacts, showError } from "./actions";
+import { BulkBar } from "./BulkBar";
 import { ContactDialog } from "./ContactDialog";
 import { ContactTable } from "./ContactTable";
 import { ImportDialog } from "./import/ImportDialog";
+import { ListFilters } from "./ListFilters";
 import styles from "./Lists.module.css";
 import { ListToolbar } from "./ListToolbar";
 import { prefixQuery, useContacts } from "./queries";
 
 export function ContactsPage() {
-  const { q: text = "" } = useSearch({ from: "/app/contacts" });
+  const { q: text = "", tag, company, field } = useSearch({ from: "/app/contacts" });
+  const filter = { tag, company, field };
+  const isFiltered = Boolean(tag || company || field);
   const navigate = useNavigate();
-  const query = useContacts({ text });
+  const query = useContacts({ text, ...filter });
+  const [ids, setIds] = useState<ReadonlySet<string>>(new Set());
+  // An action never reaches a contact that the search or the filter hides.
+  const selected =
+    query.data?.pages.flatMap((page) => page.customers).filter(({ customer }) => ids.has(customer)) ?? [];
   const [dialog, setDialog] = useState<"new" | "import">();
   const close = () => setDialog(undefined);
   const canWrite = useCan("contacts:write");
@@ -52,9 +60,9 @@ export function ContactsPage() {
     canExport && {
       id: "directory.export",
       group,
-      label: t(text ? "directory.export.results" : "directory.export"),
+      label: t(text || isFiltered ? "directory.export.results" : "directory.export"),
       icon: Download,
-      run: () => exportContacts({ text: prefixQuery(text) }).catch(showError),
+      run: () => exportContacts({ text: prefixQuery(text), ...filter }).catch(showError),
     },
   ].filter((action) => action !== false);
   useCommands(actions);
@@ -64,26 +72,29 @@ export function ContactsPage() {
   );
   usePageTitle(group);
 
-  const empty = text ? (
-    <EmptyState
-      icon={SearchX}
-      title={t("directory.noMatches", { text })}
-      description={t(seesAll ? "directory.noMatchesHint" : "directory.scopeHint")}
-    />
-  ) : (
-    <EmptyState
-      icon={Users}
-      title={t("directory.empty")}
-      description={t(seesAll ? "directory.emptyHint" : "directory.scopeHint")}
-      action={
-        canImport && (
-          <Button icon={Upload} onPress={() => setDialog("import")}>
-            {t("contactImport.title")}
-          </Button>
-        )
-      }
-    />
-  );
+  const empty =
+    text || isFiltered ? (
+      <EmptyState
+        icon={SearchX}
+        title={isFiltered ? t("directory.filter.empty") : t("directory.noMatches", { text })}
+        description={t(
+          !seesAll ? "directory.scopeHint" : isFiltered ? "directory.filter.hint" : "directory.noMatchesHint",
+        )}
+      />
+    ) : (
+      <EmptyState
+        icon={Users}
+        title={t("directory.empty")}
+        description={t(seesAll ? "directory.emptyHint" : "directory.scopeHint")}
+        action={
+          canImport && (
+            <Button icon={Upload} onPress={() => setDialog("import")}>
+              {t("contactImport.title")}
+            </Button>
+          )
+        }
+      />
+    );
   return (
     <div className={styles.page}>
       <PageHeader title={group}>
@@ -124,10 +135,16 @@ export function ContactsPage() {
         label={t("directory.search")}
         placeholder={t("contacts.searchHint")}
         text={text}
-        onSearch={(q) => navigate({ to: "/contacts", search: { q }, replace: true })}
+        onSearch={(q) => navigate({ to: "/contacts", search: { q, ...filter }, replace: true })}
         count={count === undefined ? undefined : t("directory.count", { count })}
-      />
-      <ContactTable query={query} showsCompany empty={empty} />
+      >
+        <ListFilters
+          filter={filter}
+          onChange={(next) => navigate({ to: "/contacts", search: { q: text || undefined, ...next } })}
+        />
+      </ListToolbar>
+      <ContactTable query={query} showsCompany selection={canWrite ? { ids, set: setIds } : undefined} empty={empty} />
+      {selected.length > 0 && <BulkBar contacts={selected} total={count ?? selected.length} onSelect={setIds} />}
       {dialog === "new" && (
         <ContactDialog
           onClose={close}

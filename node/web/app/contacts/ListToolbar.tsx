@@ -1,5 +1,5 @@
 import { Link } from "@tanstack/react-router";
-import { useState } from "react";
+import { type ReactNode, useState } from "react";
 import { t } from "@/i18n";
 import { SearchField } from "@/ui";
 import styles from "./Lists.module.css";
@@ -11,6 +11,8 @@ interface ListToolbarProps {
   text: string;
   onSearch: (text: string | undefined) => void;
   count?: string;
+  /** Controls that follow the search box. */
+  children?: ReactNode;
 }
 
 export function ListSwitch() {
@@ -28,7 +30,7 @@ export function ListSwitch() {
 }
 
 /** The switch between the lists, and the search box. */
-export function ListToolbar({ label, placeholder, text, onSearch, count }: ListToolbarProps) {
+export function ListToolbar({ label, placeholder, text, onSearch, count, children }: ListToolbarProps) {
   // The URL changes asynchronously, which would move the caret and break input methods.
   const [typed, setTyped] = useState<string>();
   return (
@@ -45,6 +47,7 @@ export function ListToolbar({ label, placeholder, text, onSearch, count }: ListT
           onSearch(value || undefined);
         }}
       />
+      {children}
       <span role="status" className={styles.count}>
         {count}
       </span>

@@ -7,6 +7,8 @@ import styles from "./Lists.module.css";
 
 export interface Column<Row> {
   label: string;
+  /** A control before the label. */
+  control?: ReactNode;
   /** A CSS width. Columns without one share the remaining space. */
   width?: string;
   cell: (row: Row) => ReactNode;
@@ -26,7 +28,7 @@ const ROW_HEIGHT = 52;
 const PREFETCH_ROWS = 10;
 
 function openRow({ target, currentTarget }: MouseEvent) {
-  const isControl = target instanceof Element && target.closest("a, button");
+  const isControl = target instanceof Element && target.closest("a, button, label");
   if (!isControl && !getSelection()?.toString()) currentTarget.querySelector("a")?.click();
 }
 
@@ -83,7 +85,10 @@ export function VirtualTable<Row>({ label, query, rows, rowKey, columns: allColu
               <tr aria-rowindex={1}>
                 {columns.map((column) => (
                   <th key={column.label} scope="col" style={{ width: column.width }}>
-                    {column.label}
+                    <div className={styles.identity}>
+                      {column.control}
+                      <span className="truncate">{column.label}</span>
+                    </div>
                   </th>
                 ))}
               </tr>

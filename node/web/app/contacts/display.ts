@@ -9,8 +9,13 @@ export const PHONE_CHANNELS = ["sms", "voice", "whatsapp"];
 export const isExternalId = (customer: string) =>
   !/^((email|sms|voice|channel|unverified):|(visitor|contact)-\w{20}$)/.test(customer);
 
-/** Returns the stored addresses, verified ones first, and then those that were only provided in a conversation. */
-export function allAddresses({ addresses, provided }: Contact): Schemas["ContactAddress"][] {
+/** Returns whether staff chose an address as the primary email address or phone number. */
+export const isPrimary = ({ fields }: Contact, address: string) =>
+  address === fields.primary_email || address === fields.primary_phone;
+
+/** Returns the primary addresses, the stored ones with verified ones first, and then those from a conversation. */
+export function allAddresses(contact: Contact): Schemas["ContactAddress"][] {
+  const { addresses, provided } = contact;
   const given = Object.entries({ email: provided.email, voice: provided.phone }).flatMap(([channel, detail]) =>
     detail ? { channel, address: detail.value, verification: detail.verification } : [],
   );
@@ -20,7 +25,11 @@ export function allAddresses({ addresses, provided }: Contact): Schemas["Contact
       ? { ...one, verification: { ...one.verification, source: "staff" as const } }
       : one,
   );
-  return [...stored.toSorted((a, b) => Number(b.verification.verified) - Number(a.verification.verified)), ...given];
+  const all = [
+    ...stored.toSorted((a, b) => Number(b.verification.verified) - Number(a.verification.verified)),
+    ...given,
+  ];
+  return all.toSorted((a, b) => Number(isPrimary(contact, b.address)) - Number(isPrimary(contact, a.address)));
 }
 
 /** Returns the addresses that staff can correct or remove. One from a token changes only with the token. */
@@ -74,5 +83,6 @@ export function addressOn(
 ): string | undefined {
   if (!contact) return undefined;
   const similar = email ? emailOf(contact) : sms || PHONE_CHANNELS.includes(channel) ? phoneOf(contact) : undefined;
+  if ((email || sms) && similar && isPrimary(contact, similar.address)) return similar.address;
   return (allAddresses(contact).find((address) => address.channel === channel) ?? similar)?.address;
 }

@@ -1,12 +1,26 @@
 import type { Schemas } from "@kaiwa/sdk";
 
 /** The fields that need no definition. */
-export const BUILT_IN_FIELDS = ["name", "job_title", "location", "notes", "company_id", "tags"];
+export const BUILT_IN_FIELDS = ["name", "job_title", "location", "notes", "company_id", "tags", "unsubscribed"];
 
-/** Returns a contact's tags, which are stored as one text with commas. */
-export function tagsOf({ fields }: Schemas["Contact"]): string[] {
-  const tags = String(fields.tags ?? "").split(/[,、，]/);
-  return [...new Set(tags.map((tag) => tag.trim()).filter(Boolean))];
+const isSameTag = (one: string, other: string) => one.toLowerCase() === other.toLowerCase();
+
+/** Returns the tags in a text with commas. As on the server, letter case does not make another tag. */
+export function tagsIn(text: string): string[] {
+  const tags = new Map<string, string>();
+  for (const tag of text.split(/[,、，]/).map((part) => part.trim())) {
+    if (tag && !tags.has(tag.toLowerCase())) tags.set(tag.toLowerCase(), tag);
+  }
+  return [...tags.values()];
+}
+
+export const tagsOf = ({ fields }: Schemas["Contact"]) => tagsIn(String(fields.tags ?? ""));
+
+/** Adds a tag to a text with commas, or removes it. The text is returned as it is if that changes nothing. */
+export function withTag(text: string, tag: string, isOn: boolean): string {
+  const before = tagsIn(text);
+  const after = isOn ? tagsIn(`${text},${tag}`) : before.filter((one) => !isSameTag(one, tag));
+  return after.length === before.length ? text : after.join(", ");
 }
 
 export interface CustomField extends Partial<Schemas["CustomField"]> {

@@ -48,7 +48,7 @@ function useSearchText(text: string) {
   return prefixQuery(settled);
 }
 
-const fetchContact = (customer: string) => unwrap(api.GET("/v1/contacts/{customer}", ofContact(customer)));
+export const fetchContact = (customer: string) => unwrap(api.GET("/v1/contacts/{customer}", ofContact(customer)));
 
 export function useContact(customer: string | undefined) {
   return useQuery({
@@ -115,14 +115,21 @@ interface ListOptions {
   enabled?: boolean;
 }
 
+/** The parameters of the list and the export that narrow them. */
+export interface ContactFilter {
+  tag?: string;
+  company?: string;
+  /** A field and its value, as `name:value`. */
+  field?: string;
+}
+
 export function useContacts({
   text = "",
-  company,
-  blocked,
   limit = 100,
   enabled,
-}: ListOptions & { company?: string; blocked?: true }) {
-  const query = { text: useSearchText(text), company, blocked, limit, sort: "recent" as const };
+  ...filter
+}: ListOptions & ContactFilter & { blocked?: true; tagged?: true }) {
+  const query = { text: useSearchText(text), ...filter, limit, sort: "recent" as const };
   return useInfiniteQuery({
     ...paging,
     enabled,

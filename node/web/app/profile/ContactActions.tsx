@@ -1,7 +1,7 @@
 import { useNavigate } from "@tanstack/react-router";
 import { Ban, Download, Ellipsis, Merge, Pencil, Printer, SquarePen, Trash2 } from "lucide-react";
 import { lazy, useState } from "react";
-import { exportContact, showError, withUndo } from "@/contacts/actions";
+import { exportContact, showError, subscriptionAction, withUndo } from "@/contacts/actions";
 import { ContactDialog } from "@/contacts/ContactDialog";
 import { contactName } from "@/contacts/display";
 import { keptData } from "@/contacts/erasure";
@@ -60,6 +60,7 @@ export function ContactActions({ contact }: { contact: Contact }) {
     for (const { text, ids } of keptData(erasure)) toast([text, ...ids.slice(0, 3)].join(" "));
   }
 
+  const subscription = subscriptionAction(contact);
   const items = [
     { isShown: canMessage && isPhone, label: t("directory.message"), icon: SquarePen, run: () => setDialog("message") },
     {
@@ -78,6 +79,13 @@ export function ContactActions({ contact }: { contact: Contact }) {
       label: t("contacts.export.one"),
       icon: Download,
       run: () => exportContact(customer, name).catch(showError),
+    },
+    {
+      isShown: canEdit,
+      keywords: subscription.keywords,
+      label: subscription.label,
+      icon: subscription.icon,
+      run: subscription.run,
     },
     {
       isShown: canBlock || canEdit,

@@ -2,6 +2,7 @@ import type { Conversation } from "@kaiwa/sdk";
 import clsx from "clsx";
 import { Pencil } from "lucide-react";
 import { lazy, useState } from "react";
+import { subscriptionAction } from "@/contacts/actions";
 import { ContactHeading } from "@/contacts/ContactHeading";
 import { Duplicates } from "@/contacts/Duplicates";
 import styles from "@/contacts/Profile.module.css";
@@ -71,6 +72,7 @@ function Content({ contact }: { contact: Contact }) {
         icon: Pencil,
         run: () => setEditing(true),
       },
+      { id: "contact.subscription", group: t("contacts.contact"), searchOnly: true, ...subscriptionAction(contact) },
     ],
     canEdit,
   );

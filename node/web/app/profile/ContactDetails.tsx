@@ -1,7 +1,7 @@
 import { Link } from "@tanstack/react-router";
 import { Building2, MapPin } from "lucide-react";
 import { ContactTags } from "@/contacts/ContactTags";
-import { allAddresses, fieldLabel, fieldText } from "@/contacts/display";
+import { allAddresses, fieldLabel, fieldText, isPrimary } from "@/contacts/display";
 import { BUILT_IN_FIELDS } from "@/contacts/fields";
 import styles from "@/contacts/Profile.module.css";
 import type { Contact } from "@/contacts/queries";
@@ -9,14 +9,14 @@ import { VerificationMark } from "@/contacts/VerificationMark";
 import { useDirectory } from "@/data";
 import { t } from "@/i18n";
 import { CallButton } from "@/outbound/lazy";
-import { ChannelIcon, CopyButton, channelLabel, Identifier, Properties, Property } from "@/ui";
+import { Badge, ChannelIcon, CopyButton, channelLabel, Identifier, Properties, Property } from "@/ui";
 
 /** A contact's addresses, company, fields and notes. Empty values are left out. */
 export function ContactDetails({ contact }: { contact: Contact }) {
   const { company, fields } = contact;
   useDirectory();
   const addresses = allAddresses(contact);
-  // An import of conversations also stores the email address as a field.
+  // The primary addresses are fields, and an import of conversations also stores the email address as one.
   const custom = Object.entries(fields).filter(
     ([name, value]) => !BUILT_IN_FIELDS.includes(name) && !addresses.some(({ address }) => address === value),
   );
@@ -34,6 +34,12 @@ export function ContactDetails({ contact }: { contact: Contact }) {
                 <Identifier wraps>{address}</Identifier>
               </bdi>{" "}
               <VerificationMark verification={verification} />
+              {isPrimary(contact, address) && (
+                <>
+                  {" "}
+                  <Badge>{t("contacts.primary")}</Badge>
+                </>
+              )}
             </span>
             <span className={styles.copy}>
               <CopyButton text={address} label={t("contacts.copy", { address })} />
@@ -71,6 +77,12 @@ export function ContactDetails({ contact }: { contact: Contact }) {
         </Properties>
       )}
       {fields.notes && <p className={styles.notes}>{fieldText(fields.notes)}</p>}
+      {company?.notes && (
+        <div className={styles.notes}>
+          <p className={styles.noteTitle}>{t("contacts.company.notes", { name: company.name })}</p>
+          <p>{company.notes}</p>
+        </div>
+      )}
     </>
   );
 }

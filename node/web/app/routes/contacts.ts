@@ -1,4 +1,5 @@
 import { createRoute } from "@tanstack/react-router";
+import type { ContactFilter } from "@/contacts/queries";
 import { withCatalogs } from "@/i18n";
 import { lazyPage } from "@/navigation/lazyPage";
 import { loadDialer } from "@/outbound/lazy";
@@ -6,13 +7,20 @@ import { appRoute } from "./root";
 
 const getParentRoute = () => appRoute;
 // The router parses `?q=4711` as a number.
-const listSearch = ({ q }: Record<string, unknown>): { q?: string } => ({ q: q ? String(q) : undefined });
+const text = (value: unknown) => (value ? String(value) : undefined);
+const listSearch = ({ q }: Record<string, unknown>): { q?: string } => ({ q: text(q) });
+const contactSearch = ({ q, tag, company, field }: Record<string, unknown>): ContactFilter & { q?: string } => ({
+  q: text(q),
+  tag: text(tag),
+  company: text(company),
+  field: text(field),
+});
 
 export const contactRoutes = [
   createRoute({
     getParentRoute,
     path: "/contacts",
-    validateSearch: listSearch,
+    validateSearch: contactSearch,
     component: lazyPage(
       () => withCatalogs(import("@/contacts/ContactsPage"), "contactImport", "directory"),
       "ContactsPage",

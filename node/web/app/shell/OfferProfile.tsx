@@ -2,7 +2,7 @@ import type { Conversation } from "@kaiwa/sdk";
 import { Building2, Mail, Phone, UserRound } from "lucide-react";
 import { Suspense } from "react";
 import { CallerMatches } from "@/calls/lazy";
-import { emailOf, fieldLabel, fieldText, phoneOf } from "@/contacts/display";
+import { allAddresses, emailOf, fieldLabel, fieldText, phoneOf } from "@/contacts/display";
 import { BUILT_IN_FIELDS } from "@/contacts/fields";
 import { useContactOf } from "@/contacts/queries";
 import { RecentConversations } from "@/contacts/RecentConversations";
@@ -18,8 +18,9 @@ export function OfferProfile({ conversation }: { conversation: Conversation }) {
   const contact = useContactOf(conversation).data;
   const address = contact && (emailOf(contact) ?? phoneOf(contact));
   const AddressIcon = address?.address.includes("@") ? Mail : Phone;
+  const addresses = contact ? allAddresses(contact) : [];
   const fields = Object.entries(contact?.fields ?? {}).filter(
-    ([name, value]) => !BUILT_IN_FIELDS.includes(name) && value !== address?.address,
+    ([name, value]) => !BUILT_IN_FIELDS.includes(name) && !addresses.some((one) => one.address === value),
   );
   return (
     <>

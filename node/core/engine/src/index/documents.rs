@@ -18,8 +18,8 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::facts::FactsBuilder;
 use super::properties;
 use crate::message_text::full_text;
-use crate::query::customers::{CustomerRows, Profile};
-use crate::query::{Replica, internal, involved_agents};
+use crate::query::customers::{CustomerRows, Profile, TAGS, tags_in};
+use crate::query::{CONTACT_TAG_FIELD, Replica, internal, involved_agents};
 use crate::store::provided_details::provided_in;
 use crate::store::tables::ContactVisibility;
 
@@ -222,7 +222,12 @@ pub(super) fn contact(
         .company_domains()
         .into_iter()
         .map(|(domain, _)| (EMAIL_DOMAIN, domain));
+    let mut tags = tags_in(profile.text(TAGS).unwrap_or_default());
+    if !tags.is_empty() {
+        tags.insert(String::new());
+    }
     let links = domains
+        .chain(tags.iter().map(|tag| (CONTACT_TAG_FIELD, tag.as_str())))
         .chain(profile.text(COMPANY_ID).map(|id| (COMPANY_ID, id)))
         .chain(profile.customer.is_company().then_some((IS_COMPANY, "")));
     document

@@ -27,8 +27,23 @@ pub const COMPANY_DOMAIN: &str = "company_domain";
 /// The channel under which a company's lowercase name is stored as an address.
 pub const COMPANY_NAME: &str = "company_name";
 
+// The following fields are not in `BUILT_IN_FIELDS`, which replaying an import depends on.
+
+/// The text field with a contact's tags, separated by commas.
+pub const TAGS: &str = "tags";
+/// The text fields that name a contact's primary email address and phone number.
+pub const PRIMARY_ADDRESSES: [&str; 2] = ["primary_email", "primary_phone"];
+/// The boolean field that keeps campaigns and rules from starting a conversation with a contact.
+pub const UNSUBSCRIBED: &str = "unsubscribed";
+
 /// The number of a customer's rows that are read at once. A scan costs far more than a row, and most customers have few.
 const READ_AHEAD_ROWS: usize = 32;
+
+/// Returns the distinct tags in the text of a [`TAGS`] field, in lowercase.
+pub fn tags_in(list: &str) -> BTreeSet<String> {
+    let tags = list.split([',', '、', '，']).map(str::trim);
+    tags.filter(|tag| !tag.is_empty()).map(str::to_lowercase).collect()
+}
 
 /// The company to which a contact belongs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,6 +98,18 @@ impl Profile {
     pub fn name(&self) -> Option<&str> {
         let provided = || self.provided.get(NAME).map(|detail| detail.value.as_str());
         self.text(NAME).filter(|name| !name.is_empty()).or_else(provided)
+    }
+
+    /// Returns whether staff chose `address` as a primary one. That only ranks addresses, and verifies none.
+    pub fn is_primary(&self, address: &str) -> bool {
+        let mut chosen = PRIMARY_ADDRESSES.into_iter().filter_map(|field| self.text(field));
+        // Some services write a phone number without its plus sign.
+        chosen.any(|primary| primary.trim_start_matches('+') == address.trim_start_matches('+'))
+    }
+
+    /// Returns whether the field [`UNSUBSCRIBED`] is `true`.
+    pub fn is_unsubscribed(&self) -> bool {
+        self.fields.get(UNSUBSCRIBED) == Some(&Value::Bool(true))
     }
 
     /// Returns whether the contact holds only the address in its ID, as after a failed attempt to write to it.

@@ -399,6 +399,22 @@ pub struct SearchContacts {
     pub limit: usize,
 }
 
+/// The name under which a contact's document and [`SearchContacts::fields`] hold a lowercase tag. The empty value
+/// stands for any tag. A custom field's name cannot contain a control character.
+pub(crate) const CONTACT_TAG_FIELD: &str = "\ttag";
+
+impl SearchContacts {
+    /// The log version from which every node indexes the tags of contacts.
+    pub const TAGS_SINCE: u16 = 2;
+
+    /// Accepts only the contacts that have at least one tag, and all of the lowercase `tags`.
+    pub fn require_tags(&mut self, tags: BTreeSet<String>) {
+        let values = tags.into_iter().chain([String::new()]);
+        self.fields
+            .extend(values.map(|tag| (CONTACT_TAG_FIELD.to_owned(), tag)));
+    }
+}
+
 /// Returns the state of the index that answers this node's searches.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct IndexStatus {

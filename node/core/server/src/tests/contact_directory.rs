@@ -262,6 +262,49 @@ async fn blocked_contacts_are_marked_and_listed_within_the_callers_scope() {
 }
 
 #[tokio::test]
+async fn a_tag_filter_matches_whole_tags_in_the_list_and_the_export() {
+    let rig = rig().await;
+    for (name, fields) in [
+        ("bob", json!({ "tags": "VIP, Reseller", "unsubscribed": true })),
+        ("cy", json!({ "tags": "Lead、vip" })),
+        ("di", json!({ "tags": "Former VIP" })),
+        ("ed", json!({ "notes": "VIP", "tags": " , " })),
+    ] {
+        let path = format!("/v1/contacts/{name}");
+        write(&rig, "PATCH", &path, json!({ "fields": fields })).await;
+    }
+    for (filter, expected) in [
+        ("tag=Vip", vec!["bob", "cy"]),
+        ("tag=vip,lead", vec!["cy"]),
+        ("tag=vip&field=unsubscribed:true", vec!["bob"]),
+        ("tagged=true", vec!["bob", "cy", "di"]),
+    ] {
+        let page = read(&rig, &format!("/v1/contacts?{filter}")).await;
+        let mut found = column(&page["customers"], "/customer");
+        found.sort_unstable();
+        assert_eq!(found, expected, "{filter}");
+    }
+    assert_eq!(rig.get("/v1/contacts?tag=vip", &agent("aiko")).await.ok()["total"], 0);
+    let export = "/v1/contact-export?tag=vip&field=unsubscribed:true";
+    let csv = rig.get(export, &supervisor()).await.text;
+    assert_eq!(csv.lines().count(), 2, "{csv}");
+    assert!(csv.ends_with("\"VIP, Reseller\",\"true\"\r\n"), "{csv}");
+}
+
+#[tokio::test]
+async fn a_contact_comes_with_the_notes_of_its_company() {
+    let rig = rig().await;
+    let body = json!({ "name": "Acme", "notes": "Pays by invoice." });
+    let created = write(&rig, "POST", "/v1/companies", body).await;
+    let link = json!({ "fields": { "company_id": created["company"] } });
+    write(&rig, "PATCH", "/v1/contacts/bob", link).await;
+    assert_eq!(
+        read(&rig, "/v1/contacts/bob").await["company"]["notes"],
+        "Pays by invoice."
+    );
+}
+
+#[tokio::test]
 async fn the_history_previews_only_readable_conversations() {
     let rig = rig().await;
     let (conversation, _) = rig.assigned_conversation().await;

@@ -180,10 +180,9 @@ impl<'a> Planner<'a> {
                 consent_field,
             } => {
                 let consent = |field: &String| self.contact.as_ref()?.fields.get(field).cloned();
-                if consent_field
-                    .as_ref()
-                    .is_some_and(|field| consent(field) != Some(Value::Bool(true)))
-                {
+                let is_missing = |field: &String| consent(field) != Some(Value::Bool(true));
+                let is_unsubscribed = self.contact.as_ref().is_some_and(Profile::is_unsubscribed);
+                if is_unsubscribed || consent_field.as_ref().is_some_and(is_missing) {
                     return Err(Problem::new(
                         StatusCode::CONFLICT,
                         "no_consent",

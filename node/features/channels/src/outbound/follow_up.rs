@@ -87,14 +87,15 @@ pub(crate) fn uses_contact_address(view: &ConversationView) -> bool {
     !view.customer.is_visitor() && !view.customer.is_unverified() && reply_address(view).is_none()
 }
 
-/// Returns a verified email address of a contact. An unverified one may belong to another person.
+/// Returns a verified email address of a contact, preferably the primary. An unverified one may belong to another person.
 pub(crate) fn contact_address(profile: &Profile) -> Option<String> {
     let signed = (profile.provided.get(EMAIL)).filter(|detail| detail.source == VerificationSource::Token);
     let stored = (profile.addresses.iter())
         .filter(|((channel, _), source)| channel.0 == "email" && source.is_verified())
         .map(|((_, address), _)| address);
-    let mut known = stored.chain(signed.map(|detail| &detail.value));
-    known.find(|address| smtp_address(address).is_some()).cloned()
+    let known = stored.chain(signed.map(|detail| &detail.value));
+    let valid = known.filter(|address| smtp_address(address).is_some());
+    valid.min_by_key(|address| !profile.is_primary(address)).cloned()
 }
 
 /// Returns the last entry that the customer has read, or 0.

@@ -167,6 +167,29 @@ async fn outbound_conversation_resolves_account_and_address() {
 }
 
 #[tokio::test]
+async fn outbound_conversation_goes_to_the_primary_address_if_the_contact_has_it() {
+    let rig = crate::tests::rig().await;
+    put(&rig, "channel/help", mailbox(false)).await;
+    add_address(&rig, "kai", "email", "kai@home.example").await;
+    add_address(&rig, "kai", "email", "kai@work.example").await;
+    let choose = async |address: &str| {
+        let news = json!({"fields": {"primary_email": address}});
+        rig.call("PATCH", "/v1/contacts/kai", &supervisor(), news).await.ok();
+    };
+    choose("eve@example.org").await;
+    let refused = start(&rig, "email", "kai", json!({})).await;
+    assert_eq!(refused.problem(), (422, "ambiguous_address"));
+    for address in ["kai@work.example", "kai@home.example"] {
+        choose(address).await;
+        let id = id_of(start(&rig, "email", "kai", json!({})).await);
+        assert_eq!(unsent(&rig, &id, 1), Some(format!("help {address}")));
+        let contact = engine::query::Contact(routing::ids::CustomerId("kai".to_owned()));
+        let contact = rig.state.query(OWN_TENANT, contact).await.unwrap().unwrap();
+        assert_eq!(crate::outbound::contact_address(&contact).as_deref(), Some(address));
+    }
+}
+
+#[tokio::test]
 async fn customer_reply_joins_outbound_conversation() {
     let rig = crate::tests::rig().await;
     add_gateway(&rig, "sms").await;

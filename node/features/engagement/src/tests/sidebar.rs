@@ -227,6 +227,37 @@ async fn campaign_requires_consent_and_honors_opt_out() {
 }
 
 #[tokio::test]
+async fn an_agent_unsubscribes_a_contact_from_a_campaign_that_has_no_consent_field() {
+    let (rig, aiko) = (crate::tests::rig().await, agent("aiko"));
+    rig.with_pigeons().await;
+    let utc_hour = runtime::clock::now_ms() / 3_600_000 % 24;
+    let time_zone = if utc_hour < 12 { "UTC" } else { "Etc/GMT+12" };
+    let campaign = json!({
+        "account": "pigeon", "text": "Good day.", "time_zone": time_zone, "start_time": "00:00", "end_time": "23:59", "queue": QUEUE,
+    });
+    rig.resource("campaign", "october", campaign).await.ok();
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/campaigns/october/messages");
+    let send = async || {
+        rig.admin("POST", &path, Some(json!({"address": "090-1111-2222"})))
+            .await
+    };
+    // An address that an agent adds is unverified.
+    let address = json!({"channel": "web_chat", "address": "+819011112222"});
+    let contact = json!({"fields": {"unsubscribed": true}, "add_addresses": [address]});
+    let created = rig.post("/v1/contacts", &aiko, contact).await.ok();
+    assert_eq!(send().await.problem(), (409, "no_consent"));
+
+    let contact = format!("/v1/contacts/{}", created["customer"].as_str().unwrap());
+    let set = async |value: Value| {
+        let body = json!({"fields": {"unsubscribed": value}});
+        rig.call("PATCH", &contact, &aiko, body).await
+    };
+    assert_eq!(set(json!("no")).await.problem(), (422, "invalid_value"));
+    set(json!(false)).await.ok();
+    send().await.ok();
+}
+
+#[tokio::test]
 async fn sms_segments_are_counted() {
     let rig = crate::tests::rig().await;
     for (text, parts, room) in [

@@ -13,12 +13,12 @@ import {
   useSession,
 } from "@/data";
 import { t } from "@/i18n";
+import { warnBeforeLeaving } from "@/navigation/leaving";
 import { Banner, Dialog, formatDuration, type PickerItem, PickerList, toast } from "@/ui";
 import { accessTo } from "../access";
 import { waitForSends } from "../drafts/pending";
 import { updateWithUndo } from "../operations";
 import { agentItem, peopleFirst } from "../pickers";
-import { warnBeforeLeaving } from "../unconfirmed";
 import styles from "./Dialogs.module.css";
 import type { ConversationDialogProps } from "./FormDialog";
 import { useSubmission } from "./useSubmission";

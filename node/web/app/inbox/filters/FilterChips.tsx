@@ -8,8 +8,8 @@ import { ConditionsDialog, ConditionsLabel } from "./conditions";
 import { DateRangeForm, describeRange } from "./DateRangeForm";
 import { DATE_FIELDS, type DateField, readRange, writeRange } from "./dates";
 import styles from "./Filters.module.css";
-import { type Facet, FLAGS, facetChange, facetValue, selectedValues, useFacets, valueLabel } from "./facets";
-import { type Overrides, toggleInList } from "./filter";
+import { type Facet, FLAGS, selectedValues, useFacets, valueLabel } from "./facets";
+import { facetChange, facetValue, type Overrides, toggleInList } from "./filter";
 import { RECORDS, type RecordKey, RecordList, useRecordName } from "./records";
 
 /** The frame of one condition. It is highlighted and removable while `isSet`. */

@@ -18,7 +18,7 @@ import { displayName, namedChoices, useDirectory, useResources } from "@/data";
 import { t } from "@/i18n";
 import { Avatar, ChannelIcon, channelLabel, type PickerItem, PriorityIcon, STATUS_ICONS, statusLabel } from "@/ui";
 import { useViews } from "../views/queries";
-import { type FilterKey, type Overrides, splitList } from "./filter";
+import { type FilterKey, LOGGED, splitList } from "./filter";
 
 /** A property that conversations can be filtered by, with its possible values. */
 export interface Facet {
@@ -42,9 +42,6 @@ const IDLE_HOURS = [1, 4, 24, 48, 72, 168, 336, 720];
 
 const describeHours = (count: number) =>
   count > 24 && count % 24 === 0 ? t("inbox.filter.days", { count: count / 24 }) : t("inbox.filter.hours", { count });
-
-/** Marks the channel facet's values that are kinds of logged tickets, which have a parameter of their own. */
-const LOGGED = "logged_as:";
 
 /** Returns the facets of the workspace. One that the workspace does not use has no items. */
 export function useFacets(): Facet[] {
@@ -125,18 +122,6 @@ export function useFacets(): Facet[] {
       items: IDLE_HOURS.map((hours) => ({ id: String(hours), label: describeHours(hours) })),
     },
   ];
-}
-
-export function facetValue({ key }: Facet, filter: Overrides): string | undefined {
-  return key === "channel" && filter.logged_as ? LOGGED + filter.logged_as : filter[key];
-}
-
-/** Returns the change that gives a facet a value. An empty one removes the condition. */
-export function facetChange({ key }: Facet, value: string): Overrides {
-  if (key !== "channel") return { [key]: value };
-  return value.startsWith(LOGGED)
-    ? { channel: "", logged_as: value.slice(LOGGED.length) }
-    : { channel: value, logged_as: "" };
 }
 
 export function selectedValues(facet: Facet, value: string | undefined): string[] {

@@ -69,6 +69,21 @@ export function diffFilter(base: Filter, filter: Filter): Overrides {
 export const isSavable = (filter: Filter) =>
   !Object.keys(filter).some((key) => key === "ids" || key === "number" || key.endsWith("_ms"));
 
+/** Marks the channel facet's values that are kinds of logged tickets, which have a parameter of their own. */
+export const LOGGED = "logged_as:";
+
+export function facetValue({ key }: { key: FilterKey }, filter: Overrides): string | undefined {
+  return key === "channel" && filter.logged_as ? LOGGED + filter.logged_as : filter[key];
+}
+
+/** Returns the change that gives a facet a value. An empty one removes the condition. */
+export function facetChange({ key }: { key: FilterKey }, value: string): Overrides {
+  if (key !== "channel") return { [key]: value };
+  return value.startsWith(LOGGED)
+    ? { channel: "", logged_as: value.slice(LOGGED.length) }
+    : { channel: value, logged_as: "" };
+}
+
 /** Returns the distinct items of a comma-separated list. */
 export const splitList = (list = ""): string[] => [...new Set(list.split(",").filter(Boolean))];
 

@@ -37,3 +37,9 @@ test("a sender becomes a contact, or words if there is no single one", () => {
   expect(readOperators(text, {}, facets, "ann")).toEqual({ text: "lid", customer: "ann" });
   expect(readOperators(text, {}, facets, null)).toEqual({ text: '"Ann Lee" lid' });
 });
+
+test("the kind of a logged ticket replaces the channel", () => {
+  const channel = { key: "channel" as const, items: [{ id: "logged_as:phone", label: "Phone" }] };
+  const changes = readOperators("channel:phone", { channel: "email" }, [channel]);
+  expect(changes).toEqual({ text: "", channel: "", logged_as: "phone" });
+});

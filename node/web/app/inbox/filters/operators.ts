@@ -1,6 +1,6 @@
 /** Turns the operators in typed text, such as `tag:refund`, into conditions. */
 import type { Facet } from "./facets";
-import { type Overrides, splitList } from "./filter";
+import { facetChange, type Overrides, splitList } from "./filter";
 
 type Choices = Pick<Facet, "key" | "items" | "multiple">;
 
@@ -60,7 +60,7 @@ export function readOperators(text: string, filter: Overrides, facets: Choices[]
     const id = facet && findChoice(facet, value.toLowerCase());
     if (!facet || !id) return all;
     const earlier = changes[facet.key] ?? filter[facet.key] ?? "";
-    changes[facet.key] = facet.multiple ? splitList(`${earlier},${id}`).join(",") : id;
+    Object.assign(changes, facetChange(facet, facet.multiple ? splitList(`${earlier},${id}`).join(",") : id));
     return "";
   });
   return { ...changes, text: rest === text ? text : rest.replace(/\s+/g, " ").trim() };

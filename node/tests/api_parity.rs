@@ -362,6 +362,8 @@ pub(crate) async fn whole_conversation(nodes: Nodes) -> Nodes {
     chat.compare("in wrap-up").await;
     chat.does("ann", "rating", json!({"rating": 4, "comment": "quick"}))
         .await;
+    chat.does("sue", "rating-exclusion", json!({"excluded": true, "reason": "a test"}))
+        .await;
     chat.compare("closed").await;
     chat.loses_an_answer().await;
     chat.does("ann", "reopen", json!({})).await;

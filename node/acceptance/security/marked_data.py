@@ -446,6 +446,7 @@ class Person(Writer):
             self.on("DELETE /grants/{grant}", self.ann, grant=grant["id"])
         tenant.close(chat)
         self.on("POST /rating", self.token, {"rating": 5})
+        self.on("POST /rating-exclusion", self.staff, {"excluded": True})
         self.surveys.append(tenant.get(chat, "/survey", self.token)["survey"]["token"])
         self.path["token"] = self.surveys[-1]
         self.write("POST /v1/surveys/{token}", None, {"answers.{key}": "why"})

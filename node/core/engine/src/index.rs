@@ -38,6 +38,7 @@ mod paging;
 mod pending;
 mod probe;
 mod properties;
+mod rankings;
 mod rebuild;
 mod reports;
 mod retention;

@@ -157,10 +157,13 @@ impl AnyQuery {
             }
             WireQuery::MeasureConversations(request) => {
                 let versions = request.measures.iter().map(|measure| measure.metric.since());
-                versions.max().unwrap_or(1)
+                let of_rows = request.by.map(policy::resources::ReportDimension::since);
+                versions.chain(of_rows).fold(request.selection.since(), u16::max)
             }
-            WireQuery::ListMeasured(ListMeasured { measure, .. })
-            | WireQuery::SampleConversations(SampleConversations { measure, .. }) => measure.metric.since(),
+            WireQuery::ListMeasured(ListMeasured { measure, selection, .. })
+            | WireQuery::SampleConversations(SampleConversations { measure, selection, .. }) => {
+                measure.metric.since().max(selection.since())
+            }
             _ => 1,
         }
     }

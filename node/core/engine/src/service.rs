@@ -53,6 +53,7 @@ pub mod signed;
 pub mod subjects;
 pub mod tags;
 pub mod update;
+pub mod usage;
 pub mod workspace;
 
 use std::sync::Arc;

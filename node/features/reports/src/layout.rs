@@ -36,7 +36,7 @@ pub(crate) fn metrics(report: ReportKind) -> [&'static [ReportMetric]; 2] {
                 SlaAttainment,
                 Csat,
             ],
-            &[NextResponseTime, Messages],
+            &[NextResponseTime, Messages, Backlog, ReopenRate],
         ],
         ReportKind::Agents | ReportKind::Teams => [
             &[
@@ -58,6 +58,8 @@ pub(crate) fn metrics(report: ReportKind) -> [&'static [ReportMetric]; 2] {
                 Transferred,
                 SlaAttainment,
                 Messages,
+                Backlog,
+                ReopenRate,
             ],
         ],
         ReportKind::Queues | ReportKind::Channels | ReportKind::Tags => [
@@ -84,6 +86,8 @@ pub(crate) fn metrics(report: ReportKind) -> [&'static [ReportMetric]; 2] {
                 HoldTime,
                 WrapUpTime,
                 BotTime,
+                Backlog,
+                ReopenRate,
             ],
         ],
         ReportKind::Sla => [
@@ -101,7 +105,14 @@ pub(crate) fn metrics(report: ReportKind) -> [&'static [ReportMetric]; 2] {
         ],
         ReportKind::Satisfaction => [
             &[Csat, Ratings, Nps, NpsAnswers],
-            &[Promoters, Detractors, Comments, PositiveComments, NegativeComments],
+            &[
+                Promoters,
+                Detractors,
+                Comments,
+                PositiveComments,
+                NegativeComments,
+                ExcludedRatings,
+            ],
         ],
         ReportKind::Quality => [
             &[QualityScore, Csat, QualityPassRate, Reviewed],
@@ -142,7 +153,7 @@ pub(crate) fn column(report: ReportKind, measure: &Measure, language: &str) -> R
         Created | Answered | Unresolved | Abandoned | Resolved | Transferred | SlaMet | SlaBreached | Ratings
         | NpsAnswers | Promoters | Detractors | Comments | PositiveComments | NegativeComments | BotConversations
         | BotResolved | BotHandoffs | BotUnresolved | BotUnanswered | RecoveredCarts | LostCarts | Reviewed
-        | CriticalFailures | DisputedReviews => ReportUnit::Count,
+        | CriticalFailures | DisputedReviews | Backlog | ExcludedRatings => ReportUnit::Count,
         AverageWait
         | WaitP90
         | LongestWait
@@ -171,7 +182,8 @@ pub(crate) fn column(report: ReportKind, measure: &Measure, language: &str) -> R
         | ConversionRate
         | ReturnOnInvestment
         | QualityScore
-        | QualityPassRate => ReportUnit::Percent,
+        | QualityPassRate
+        | ReopenRate => ReportUnit::Percent,
         Revenue | Cost | CostPerContact => ReportUnit::Money,
         Nps => ReportUnit::Score,
         Orders | LostCartValue | Messages => ReportUnit::Number,
@@ -227,9 +239,11 @@ pub(crate) fn column(report: ReportKind, measure: &Measure, language: &str) -> R
         | DisputedReviews
         | NextResponseTime
         | HoldTime
-        | WrapUpTime => Some(false),
+        | WrapUpTime
+        | Backlog
+        | ReopenRate => Some(false),
         Created | Answered | Ratings | NpsAnswers | Comments | BotConversations | Reviewed | Messages | TalkTime
-        | BotTime => None,
+        | BotTime | ExcludedRatings => None,
     };
     let name = api_name(metric);
     let title = label(language, &format!("metric.{name}"));

@@ -28,6 +28,8 @@ mod calendar;
 #[cfg(feature = "full")]
 mod email;
 #[cfg(feature = "full")]
+mod exclusion;
+#[cfg(feature = "full")]
 mod export;
 #[cfg(feature = "full")]
 mod feature;
@@ -53,6 +55,8 @@ mod schedule;
 mod summary;
 #[cfg(all(test, feature = "full"))]
 mod tests;
+#[cfg(feature = "full")]
+mod usage;
 #[cfg(feature = "full")]
 mod workload;
 

@@ -99,13 +99,14 @@ impl From<Measurement> for ReportValue {
 /// A row of a report.
 #[derive(Debug, Serialize, ToSchema)]
 pub(crate) struct ReportGroup {
-    /// The ID of the agent or queue, or a name. It is empty for the conversations that have none.
+    /// The ID of the agent, queue, contact or company, or a name. It is empty for the conversations that have none.
     pub key: String,
     /// The name to display.
     pub label: String,
     /// The group's values.
     pub values: Vec<ReportValue>,
     /// The group's values in the comparison period, or `null` if there is no such period or the group has no data in it.
+    /// It is always `null` for a customer or a company.
     pub previous: Option<Vec<ReportValue>>,
     /// The current goal if the row is a queue, and otherwise the report's `service_level_goal`.
     pub service_level_goal: Option<ServiceLevelGoal>,

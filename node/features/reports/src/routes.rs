@@ -43,6 +43,8 @@ pub(crate) fn admin() -> OpenApiRouter<AppState> {
 /// It has totals, rows, a time series, a comparison period and the definition of each metric. It covers the caller's
 /// queues, and leaves out spam, quarantine and merged duplicates.
 ///
+/// Rows by `customer` or `company` also need `contacts:read` and `conversations:read`, and their CSV needs `data:export`.
+///
 /// # Errors
 /// Returns `bad_parameter` if a date or the time zone is invalid, and `too_large` for more than 10,000 rows or intervals.
 /// Returns `search_unavailable` if the search index is down or, for CSV, incomplete. Returns `report_data_expired` if the
@@ -51,7 +53,7 @@ pub(crate) fn admin() -> OpenApiRouter<AppState> {
     get, path = "/v1/reports/summary", tag = "reports", params(SummaryParams),
     responses((status = 200, description = "The report as JSON or CSV.",
         content((ReportSummary = "application/json"), (String = "text/csv")))),
-    extensions(("x-permission" = json!("reports:read")), ("x-audit" = json!("sometimes: export_report")))
+    extensions(("x-permission" = json!("reports:read")), ("x-audit" = json!("sometimes: export_report | read_report_rows")))
 )]
 async fn report_summary(
     State(state): State<AppState>,
@@ -65,7 +67,16 @@ async fn report_summary(
         .unwrap_or(params.language.unwrap_or_default().tag());
     let kind = request.report;
     let summary = Report::new(&state, &identity, request).await?.summary(language).await?;
-    let content = match params.format.unwrap_or_default() {
+    let format = params.format.unwrap_or_default();
+    match format {
+        ReportFormat::Json if summary.by.is_ranking() => {
+            let target = "/v1/reports/summary".to_owned();
+            state.audit_read(&identity, "read_report_rows", target).await?;
+        }
+        ReportFormat::Csv if summary.by.is_ranking() => identity.require(Permission::DataExport)?,
+        _ => {}
+    }
+    let content = match format {
         ReportFormat::Json => return Ok(Json(summary).into_response()),
         ReportFormat::Csv => export::rows(&summary, language)?,
         ReportFormat::SeriesCsv => export::series(&summary, language)?,

@@ -9,7 +9,7 @@ use engine::service::display_names;
 use engine::service::scope::search_scope;
 use engine::{AppState, query};
 use policy::resources::{Costs, ReportDimension, ReportKind};
-use protocol::access::Identity;
+use protocol::access::{Identity, Permission};
 use routing::ids::AgentId;
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
@@ -63,6 +63,11 @@ impl<'a> Report<'a> {
         identity: &'a Identity,
         request: ReportRequest,
     ) -> Result<Self, Problem> {
+        // With both permissions, the caller can see every contact that has a conversation in their queues.
+        if request.by.is_some_and(ReportDimension::is_ranking) {
+            identity.require(Permission::ContactsRead)?;
+            identity.require(Permission::ConversationsRead)?;
+        }
         let counts = request
             .filters
             .iter()
@@ -249,7 +254,9 @@ impl<'a> Report<'a> {
             ReportDimension::Queue
             | ReportDimension::Channel
             | ReportDimension::Topic
-            | ReportDimension::HandoffReason => {}
+            | ReportDimension::HandoffReason
+            | ReportDimension::Customer
+            | ReportDimension::Company => {}
         }
         Ok(())
     }
@@ -267,7 +274,10 @@ impl<'a> Report<'a> {
             label: match (measured.names.get(key), self.by) {
                 _ if key.is_empty() => label(language, &format!("none.{by}")),
                 (Some(name), _) => name.clone(),
-                (None, ReportDimension::Agent | ReportDimension::Queue) => label(language, &format!("deleted.{by}")),
+                (None, ReportDimension::Agent | ReportDimension::Queue | ReportDimension::Company) => {
+                    label(language, &format!("deleted.{by}"))
+                }
+                (None, ReportDimension::Customer) => label(language, "unnamed.customer"),
                 (None, ReportDimension::Channel | ReportDimension::HandoffReason) => {
                     label(language, &format!("{by}.{key}"))
                 }
@@ -292,8 +302,10 @@ impl<'a> Report<'a> {
         let measures = self.measures(&self.currencies().await?);
         let (current, mut measured) = self.measure(&self.period, &measures, Some(self.by)).await?;
         self.add_display_names(&mut measured).await?;
+        // The comparison period has other rows at its top, so a missing one would look like zero.
+        let compared_by = Some(self.by).filter(|by| !by.is_ranking());
         let previous = match &self.previous {
-            Some(period) => Some(self.measure(period, &measures, Some(self.by)).await?),
+            Some(period) => Some(self.measure(period, &measures, compared_by).await?),
             None => None,
         };
         let goals = self.goals().await?;

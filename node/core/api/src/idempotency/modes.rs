@@ -119,6 +119,7 @@ const EXCEPTIONS: &[(Mode, &[&str])] = &[
         &[
             "/v1/articles/votes",
             "POST /v1/call-campaigns/{campaign}/contacts/{entry}/*",
+            "/v1/canned-responses/{name}/uses",
             "/v1/contact-import",
             "/v1/conversations/{conversation}/integration/notes",
             "~/agents/{agent}/password-reset",

@@ -1,17 +1,18 @@
 //! Derives a conversation's facts for reports. Its results are those that the state recorded and counted in the KPIs.
 
 use protocol::attribute::origin::unprefixed;
-use protocol::attribute::reserved::{HANDOFF_REASON, HUMAN_REQUESTED, UNANSWERED, UNHELPFUL_ARTICLE};
+use protocol::attribute::reserved::{COMPANY, HANDOFF_REASON, HUMAN_REQUESTED, UNANSWERED, UNHELPFUL_ARTICLE};
 use routing::command::{Author, Value};
 use routing::event::{ConversationView, Entry, EntryKind, Phase, UnassignReason};
-use routing::ids::{AgentId, Millis};
+use routing::ids::{AgentId, CustomerId, Millis};
 use routing::limits::UNDO_CLOSE_MS;
 use routing::report::{Credit, ResultKind, Results};
 use routing::response::{Effect, agent_of};
 use runtime::error::EngineError;
 use runtime::limits::ORDER_TOTAL_MAX;
 
-use crate::measures::{BotFacts, Facts, HandoffReason, is_angry, mentions_cancellation};
+use crate::feature_history::EntryType;
+use crate::measures::{BotFacts, Facts, HandoffReason, RatingExclusion, is_angry, mentions_cancellation};
 use crate::query::{CombinedFeedback, Replica, conversation_summary};
 
 /// The attribute in which the widget reports the value of the visitor's cart.
@@ -39,6 +40,10 @@ pub(super) struct FactsBuilder {
     closed_at_ms: Option<Millis>,
     reopened_at_ms: Option<Millis>,
     is_reopened: bool,
+    /// The time of the latest closure, unless the conversation was reopened since.
+    closed_since_ms: Option<Millis>,
+    closed_periods: Vec<(Millis, Millis)>,
+    is_rating_excluded: bool,
     mentions_cancellation: bool,
 }
 
@@ -76,6 +81,7 @@ impl FactsBuilder {
             EntryKind::Left { reason, .. } => self.end_assignment(entry.at_ms, reason.clone()),
             EntryKind::Closed { .. } => {
                 self.end_assignment(entry.at_ms, UnassignReason::Closed);
+                self.closed_since_ms = Some(entry.at_ms);
                 self.closed_at_ms = (self.has_customer_message && self.responder.is_some()).then_some(entry.at_ms);
             }
             EntryKind::Reopened => {
@@ -84,6 +90,14 @@ impl FactsBuilder {
                     .closed_at_ms
                     .is_some_and(|at_ms| entry.at_ms > at_ms + UNDO_CLOSE_MS);
                 self.reopened_at_ms = self.closed_at_ms.and(Some(entry.at_ms));
+                // An outbound conversation can start closed.
+                let closed_ms = self.closed_since_ms.take().unwrap_or(0);
+                self.closed_periods.push((closed_ms, entry.at_ms));
+            }
+            EntryKind::Feature(_) => {
+                if let Some(change) = RatingExclusion::from_entry(&entry.kind) {
+                    self.is_rating_excluded = change.excluded;
+                }
             }
             _ => {}
         }
@@ -224,6 +238,10 @@ impl FactsBuilder {
             Some(Value::Text(topic)) => Some(topic.chars().take(TOPIC_CHARS).collect()),
             _ => None,
         };
+        let company = match view.attributes.get(COMPANY) {
+            Some(Value::Text(id)) => Some(CustomerId(id.clone())).filter(CustomerId::is_company),
+            _ => None,
+        };
         Ok(Some(Facts {
             channel: view.reported_channel().0.clone(),
             queue: view.queue,
@@ -239,6 +257,7 @@ impl FactsBuilder {
             is_reopened: self.is_reopened,
             transferred_by,
             rating: feedback.rating.or(view.rating),
+            is_rating_excluded: self.is_rating_excluded,
             nps: feedback.nps,
             has_comments: !feedback.comments.is_empty(),
             mentions_cancellation: self.mentions_cancellation,
@@ -250,6 +269,7 @@ impl FactsBuilder {
                 ..bot
             }),
             review: feedback.review,
+            company: company.map(|id| id.0),
             cart: attributes.get(CART_TOTAL).copied().and_then(amount),
             orders: feedback.orders,
             messages: self.messages,
@@ -257,6 +277,7 @@ impl FactsBuilder {
             handle_ms: (work.handled > 0).then_some(work.talk_ms),
             started_at_ms: view.started_at_ms,
             closed_at_ms,
+            closed_periods: self.closed_periods,
             contact: replica.contact_hash(&view.customer)?,
             id: view.conversation,
         }))

@@ -5,9 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::codec;
+use foldhash::HashMap;
 use parking_lot::Mutex;
 use policy::resources::ReportDimension;
-use routing::ids::{ConversationId, Millis, TenantId};
+use routing::event::Phase;
+use routing::ids::{ConversationId, CustomerId, Millis, TenantId};
 use routing::report::ResultKind;
 use routing::state::Tenant;
 use runtime::error::EngineError;
@@ -20,7 +22,7 @@ use super::pending::Coverage;
 use super::probe::Probe;
 use super::source::ReplicaSource;
 use super::writer::TenantIndex;
-use super::{filter, hits};
+use super::{filter, hits, rankings};
 use crate::measures::{Context, Facts, Measure, MeasureConversations, Measurements, Selection, Tally};
 use crate::query::{ListMeasured, MeasuredPage, Replica, ReportConversation, ReportListOrder};
 use crate::reports::within;
@@ -81,7 +83,25 @@ fn active_between(from_ms: Millis, until_ms: Millis) -> Filter {
 /// Returns the filter for the conversations that can count in a report.
 pub(super) fn candidates(selection: &Selection) -> Filter {
     let active = active_between(selection.from_ms, selection.until_ms);
-    Filter::And(vec![active, filter::in_queues(&selection.queues)])
+    // A conversation is in the backlog even if nothing happens in it.
+    let started = Filter::Time {
+        field: TimeField::Started,
+        from_ms: None,
+        until_ms: Some(selection.until_ms),
+    };
+    // A negation would visit every closed conversation.
+    let phases = [
+        Phase::Waiting,
+        Phase::Offered,
+        Phase::Assigned,
+        Phase::Paused,
+        Phase::Scheduled,
+    ];
+    let open = Filter::And(vec![started, Filter::Or(phases.map(Filter::Status).into())]);
+    Filter::And(vec![
+        Filter::Or(vec![active, open]),
+        filter::in_queues(&selection.queues),
+    ])
 }
 
 /// A conversation in a list.
@@ -130,6 +150,7 @@ impl Indexer {
             let context = Context {
                 selection,
                 teams: teams.collect(),
+                customers: HashMap::default(),
                 starts: Vec::new(),
                 repeat_window_ms: tenant.fcr_window_ms(),
                 responses_since_ms: tenant.responses_since_ms(),
@@ -137,6 +158,15 @@ impl Indexer {
             (tenant.feed().1, context)
         };
         let (feed, mut context) = source.read(tenant, move |replica| replica.with_tenant(read)).await?;
+        let filters = context.selection.filters.iter();
+        let customers: Vec<CustomerId> = filters
+            .filter(|(dimension, _)| *dimension == ReportDimension::Customer)
+            .map(|(_, key)| CustomerId(key.clone()))
+            .collect();
+        if !customers.is_empty() {
+            let read = source.read(tenant, move |replica| rankings::by_hash(replica, &customers));
+            context.customers = read.await?;
+        }
         // A repeat contact counts in whichever queue it arrives.
         let until_ms = context.selection.until_ms.saturating_add(context.repeat_window_ms);
         let has_repeats = measures.iter().any(|measure| measure.metric.depends_on_repeats());
@@ -168,19 +198,29 @@ impl Indexer {
         tenant: TenantId,
         request: &MeasureConversations,
     ) -> Result<Measurements, EngineError> {
-        let (scanner, context) = self
+        let (scanner, mut context) = self
             .prepare_scan(source, tenant, request.selection.clone(), &request.measures)
             .await?;
-        let tally = scanner
-            .fold(
-                &candidates(&request.selection),
-                Tally::new(request.clone(), context),
-                Tally::add,
-            )
-            .await?;
+        let scanned = candidates(&request.selection);
+        if request.by == Some(ReportDimension::Customer)
+            && let Some(first) = request.measures.first().cloned()
+        {
+            // A row for every contact would take too much memory, so a first scan only counts.
+            let add = move |(context, counts): &mut (Context, HashMap<u64, u64>), facts: &Facts| {
+                if first.of_conversation(facts, context).is_some() {
+                    *counts.entry(facts.contact).or_default() += 1;
+                }
+            };
+            let (same, counts) = scanner.fold(&scanned, (context, HashMap::default()), add).await?;
+            let read = source.read(tenant, move |replica| rankings::top_customers(replica, counts));
+            let customers = read.await?;
+            context = Context { customers, ..same };
+        }
+        let tally = Tally::new(request.clone(), context);
+        let tally = scanner.fold(&scanned, tally, Tally::add).await?;
         let (by, incomplete) = (request.by, scanner.is_incomplete());
         let finished = source.read(tenant, move |replica| {
-            let measured = tally.finish();
+            let mut measured = tally.finish();
             within("the number of report rows", measured.rows.len(), REPORT_LINES_MAX)?;
             let mut names: BTreeMap<String, String> = replica.with_tenant(|tenant| match by {
                 Some(ReportDimension::Agent) => tenant
@@ -194,6 +234,10 @@ impl Indexer {
                 _ => BTreeMap::new(),
             })?;
             names.retain(|key, _| measured.rows.contains_key(key));
+            if by.is_some_and(ReportDimension::is_ranking) {
+                rankings::keep_largest(&mut measured.rows);
+                names = rankings::names(replica, &measured.rows)?;
+            }
             Ok(Measurements {
                 names,
                 incomplete,

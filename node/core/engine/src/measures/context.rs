@@ -30,6 +30,12 @@ pub struct Selection {
 impl Selection {
     /// Separates the alternatives of a filter, from log version 2. The peer format has one string for each filter.
     pub const OR: char = '\0';
+
+    /// Returns the log version from which every node knows the filters' dimensions.
+    pub(crate) fn since(&self) -> u16 {
+        let versions = self.filters.iter().map(|(dimension, _)| dimension.since());
+        versions.max().unwrap_or(1)
+    }
 }
 
 /// The parts of a conversation's cost, in currency units.
@@ -75,6 +81,8 @@ pub(crate) struct Context {
     pub selection: Selection,
     /// The current teams of each agent.
     pub teams: HashMap<AgentId, Vec<String>>,
+    /// The primary ID of each contact that has a row or is filtered by, by [`Facts::contact`].
+    pub customers: HashMap<u64, String>,
     /// The contact and the time of each start or return that may be a repeat contact, sorted.
     pub starts: Vec<(u64, Millis)>,
     pub repeat_window_ms: u64,
@@ -96,6 +104,12 @@ impl Context {
             ReportDimension::Agent => return visit(agent.map_or("", |id| id.written(&mut buffer))),
             ReportDimension::Queue => return visit(queue.map_or("", |id| id.written(&mut buffer))),
             ReportDimension::Channel => return visit(&facts.channel),
+            ReportDimension::Company => facts.company.as_slice(),
+            // Other contacts have no row, not even a common one.
+            ReportDimension::Customer => match self.customers.get(&facts.contact) {
+                Some(id) => return visit(id),
+                None => return,
+            },
             ReportDimension::HandoffReason => {
                 return visit(
                     facts

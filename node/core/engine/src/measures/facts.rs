@@ -33,6 +33,8 @@ pub(crate) struct Facts {
     /// The first person who transferred the conversation.
     pub transferred_by: Option<AgentId>,
     pub rating: Option<u8>,
+    /// Whether staff have taken the ratings and comments out of the reports. Churn risk still counts them.
+    pub is_rating_excluded: bool,
     pub nps: Option<u8>,
     pub has_comments: bool,
     pub mentions_cancellation: bool,
@@ -41,6 +43,8 @@ pub(crate) struct Facts {
     pub has_unanswered: bool,
     pub bot: Option<BotFacts>,
     pub review: Option<ReviewResult>,
+    /// The ID of the customer's company at the start.
+    pub company: Option<String>,
     /// The value of the customer's cart, unless it is empty.
     pub cart: Option<f64>,
     /// The currency and the total, in thousandths, of each order.
@@ -52,6 +56,8 @@ pub(crate) struct Facts {
     pub handle_ms: Option<u64>,
     pub started_at_ms: Millis,
     pub closed_at_ms: Option<Millis>,
+    /// The time of each earlier closure, and of the reopening or undo that followed it.
+    pub closed_periods: Vec<(Millis, Millis)>,
     /// A keyed hash of the contact's primary ID.
     pub contact: u64,
     pub id: ConversationId,
@@ -77,6 +83,13 @@ impl Facts {
 
     pub(super) fn has_result(&self, test: impl Fn(&ResultKind) -> bool) -> bool {
         self.results.iter().any(|(.., kind)| test(kind))
+    }
+
+    /// Returns whether the conversation was open, pending or snoozed just before `until_ms`.
+    pub(super) fn was_open_before(&self, until_ms: Millis) -> bool {
+        let last = self.closed_at_ms.map(|closed_ms| (closed_ms, Millis::MAX));
+        let mut closed = self.closed_periods.iter().copied().chain(last);
+        self.started_at_ms < until_ms && !closed.any(|(from_ms, to_ms)| from_ms < until_ms && until_ms <= to_ms)
     }
 
     /// Returns the total of the orders in a currency, or `None` if there are none.

@@ -80,6 +80,9 @@ pub enum ReportMetric {
     BotTime,
     SlaPeriodicUpdate,
     SlaTeamTime,
+    Backlog,
+    ReopenRate,
+    ExcludedRatings,
 }
 
 /// How the samples of conversations become one number.
@@ -126,6 +129,8 @@ impl ReportMetric {
             | Self::Reviewed
             | Self::CriticalFailures
             | Self::DisputedReviews
+            | Self::Backlog
+            | Self::ExcludedRatings
             | Self::Cost => Aggregate::Sum,
             Self::ServiceLevel
             | Self::AverageWait
@@ -154,6 +159,7 @@ impl ReportMetric {
             | Self::TalkTime
             | Self::HoldTime
             | Self::WrapUpTime
+            | Self::ReopenRate
             | Self::BotTime => Aggregate::Mean,
             Self::MedianFirstResponseTime => Aggregate::Percentile(50),
             Self::WaitP90 => Aggregate::Percentile(90),
@@ -180,7 +186,10 @@ impl ReportMetric {
             | Self::WrapUpTime
             | Self::BotTime
             | Self::SlaPeriodicUpdate
-            | Self::SlaTeamTime => RESPONSES_SINCE,
+            | Self::SlaTeamTime
+            | Self::Backlog
+            | Self::ReopenRate
+            | Self::ExcludedRatings => RESPONSES_SINCE,
             _ => 1,
         }
     }
@@ -243,6 +252,10 @@ impl Measure {
         mut emit: impl FnMut(Sample<'a>),
     ) {
         use ReportMetric as Metric;
+        if self.metric == Metric::Backlog {
+            let sample = backlog_sample(facts, context, context.selection.until_ms);
+            return sample.into_iter().for_each(emit);
+        }
         let period = context.selection.from_ms..context.selection.until_ms;
         let counts = |sample: &Sample<'_>| period.contains(&sample.at_ms) && context.passes_filters(facts, sample);
         if !facts.is_discarded
@@ -386,13 +399,13 @@ impl Measure {
                 Metric::ResolutionRate => u64::from(resolution_ms.is_some() && has_reply),
                 Metric::FirstContactResolution => {
                     resolution_ms?;
-                    // Release 1.0 kept only the last closure of a reopened conversation.
-                    let mut results = facts.results.iter();
-                    let is_only = !results
-                        .any(|(other_ms, _, kind)| other_ms != at_ms && matches!(kind, ResultKind::Closure { .. }));
-                    let is_old = (context.responses_since_ms).is_none_or(|since_ms| facts.started_at_ms < since_ms);
-                    let was_reopened = is_old && facts.is_reopened && is_only && facts.closed_at_ms.is_some();
-                    u64::from(!was_reopened && !context.has_repeat(facts, Some(at_ms)))
+                    u64::from(!hides_reopening(facts, context, at_ms) && !context.has_repeat(facts, Some(at_ms)))
+                }
+                Metric::ReopenRate => {
+                    resolution_ms?;
+                    // A closure that was undone is not among the results, so an undo never counts here.
+                    let was_reopened = facts.closed_periods.iter().any(|(closed_ms, _)| *closed_ms >= at_ms);
+                    u64::from(was_reopened || hides_reopening(facts, context, at_ms))
                 }
                 _ => return None,
             },
@@ -416,9 +429,11 @@ impl Measure {
                 (at_ms, policy) = (facts.started_at_ms, Some(name.as_str()));
                 u64::from(*is_met)
             }
-            (ResultKind::Rating(rating), Metric::Csat | Metric::Ratings) => {
+            (ResultKind::Rating(rating), Metric::Csat | Metric::Ratings | Metric::ExcludedRatings)
+                if facts.is_rating_excluded == (self.metric == Metric::ExcludedRatings) =>
+            {
                 at_ms = facts.started_at_ms;
-                u64::from(*rating >= 4 || self.metric == Metric::Ratings)
+                u64::from(*rating >= 4 || self.metric != Metric::Csat)
             }
             _ => return None,
         };
@@ -472,7 +487,15 @@ impl Measure {
             | Metric::SlaPeriodicUpdate
             | Metric::SlaTeamTime
             | Metric::Csat
-            | Metric::Ratings => None,
+            | Metric::Ratings
+            | Metric::ExcludedRatings
+            | Metric::ReopenRate
+            | Metric::Backlog => None,
+            Metric::Comments | Metric::PositiveComments | Metric::NegativeComments | Metric::BotCsat
+                if facts.is_rating_excluded =>
+            {
+                None
+            }
             Metric::Created => count_if(true),
             Metric::Unresolved => count_if(facts.closed_at_ms.is_none()),
             Metric::Messages => Some(f64::from(facts.messages)),
@@ -516,6 +539,30 @@ impl Measure {
             Metric::DisputedReviews => count_if(facts.review?.disputed),
         }
     }
+}
+
+/// Returns a conversation's part in the backlog just before `until_ms`. A backlog is a level, so its intervals do not add
+/// up to its total.
+pub(super) fn backlog_sample<'a>(facts: &'a Facts, context: &Context, until_ms: Millis) -> Option<Sample<'a>> {
+    let sample = Sample {
+        at_ms: until_ms.saturating_sub(1),
+        credit: facts.credit(facts.agent),
+        policy: None,
+        team: facts.team.as_deref(),
+        value: 1.0,
+        weight: 1.0,
+    };
+    let counts = !facts.is_discarded && facts.was_open_before(until_ms) && context.passes_filters(facts, &sample);
+    counts.then_some(sample)
+}
+
+/// Returns whether the closure at `at_ms` stands for earlier ones too. Release 1.0 kept only the last closure of a
+/// reopened conversation.
+fn hides_reopening(facts: &Facts, context: &Context, at_ms: Millis) -> bool {
+    let mut results = facts.results.iter();
+    let is_only = !results.any(|(other_ms, _, kind)| other_ms != at_ms && matches!(kind, ResultKind::Closure { .. }));
+    let is_old = (context.responses_since_ms).is_none_or(|since_ms| facts.started_at_ms < since_ms);
+    is_old && facts.is_reopened && is_only && facts.closed_at_ms.is_some()
 }
 
 /// Returns whether a bot resolved a conversation alone. A customer who leaves or falls silent was not necessarily helped.

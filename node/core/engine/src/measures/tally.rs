@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::context::{Context, Sample, Selection};
 use super::facts::Facts;
-use super::metric::{Aggregate, Measure, ReportMetric};
+use super::metric::{Aggregate, Measure, ReportMetric, backlog_sample};
 
 /// Returns the values of measures in total, by group and by interval.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -118,14 +118,29 @@ impl Tally {
                     Aggregate::Sum | Aggregate::Mean => {}
                 }
             };
+            let is_level = measure.metric == ReportMetric::Backlog;
             measure.sample(facts, context, None, |sample| {
                 is_measured = true;
                 add_to(&mut self.total, &sample);
                 let started = request.starts_ms.partition_point(|start_ms| *start_ms <= sample.at_ms);
-                if let Some(point) = self.series[..started].last_mut() {
+                if let Some(point) = self.series[..started].last_mut().filter(|_| !is_level) {
                     add_to(point, &sample);
                 }
             });
+            if is_level {
+                // Only the intervals between the start and the last closure are looked at.
+                let started = (request.starts_ms).partition_point(|start_ms| *start_ms <= facts.started_at_ms);
+                for (index, point) in self.series.iter_mut().enumerate().skip(started.saturating_sub(1)) {
+                    let next_ms = request.starts_ms.get(index + 1).copied();
+                    let end_ms = next_ms.unwrap_or(request.selection.until_ms);
+                    if facts.closed_at_ms.is_some_and(|closed_ms| closed_ms < end_ms) {
+                        break;
+                    }
+                    if let Some(sample) = backlog_sample(facts, context, end_ms) {
+                        add_to(point, &sample);
+                    }
+                }
+            }
             let Some(dimension) = request.by else { continue };
             let rows = &mut self.rows;
             measure.sample(facts, context, request.by, |sample| {

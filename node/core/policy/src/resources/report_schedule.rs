@@ -59,6 +59,22 @@ pub enum ReportDimension {
     Sla,
     /// Why a bot handed the conversation off.
     HandoffReason,
+    /// The contact. Only the 100 with the most conversations have a row.
+    Customer,
+    /// The customer's company at the start of the conversation. Only the 100 with the most conversations have a row.
+    Company,
+}
+
+impl ReportDimension {
+    /// Returns whether the rows are contacts or companies, of which a report shows only the largest.
+    pub fn is_ranking(self) -> bool {
+        matches!(self, Self::Customer | Self::Company)
+    }
+
+    /// Returns the log version from which every node knows the dimension.
+    pub fn since(self) -> u16 {
+        if self.is_ranking() { 2 } else { 1 }
+    }
 }
 
 /// The language of a report's labels.
@@ -100,7 +116,7 @@ pub enum ReportFrequency {
 pub struct ReportSchedule {
     /// The report to send.
     pub report: ReportKind,
-    /// What each row stands for. Each report has its own default.
+    /// What each row stands for, other than `customer` or `company`. Each report has its own default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<ReportDimension>,
     /// Limits the report to this agent.
@@ -209,6 +225,10 @@ impl Resource for ReportSchedule {
         }
         if time_zones::current().get(&self.time_zone).is_none() {
             return Some(("time_zone", "use an IANA time zone such as Asia/Tokyo".to_owned()));
+        }
+        // An email cannot be erased with the contacts that it names.
+        if self.by.is_some_and(ReportDimension::is_ranking) {
+            return Some(("by", "a scheduled report cannot list customers or companies".to_owned()));
         }
         let mut dimensions = self.filters().into_iter().map(|(by, _)| by).chain(self.by);
         let is_of_people = dimensions.all(|by| matches!(by, ReportDimension::Agent | ReportDimension::Team));

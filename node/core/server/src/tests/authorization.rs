@@ -53,6 +53,7 @@ pub(crate) fn body_for(path: &str, epoch: u64) -> Value {
         "entries/{seq}/redact" => json!({}),
         "visit" => json!({"pages": [{"url": "https://shop.example/"}]}),
         "rating" => json!({"rating": 5}),
+        "rating-exclusion" => json!({"excluded": true, "reason": "x"}),
         "wrap-up/extend" => json!({"epoch": epoch, "by_ms": 1}),
         _ => panic!("no body known for {path}; add it"),
     }

@@ -5,8 +5,9 @@ use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, PathParams};
 use engine::service::request_key::RequestKey;
 use engine::service::update::authorize_update;
+use engine::service::usage;
 use engine::{AppState, Reply};
-use policy::resources::{AutomationAction, Macro};
+use policy::resources::{AutomationAction, Macro, id_of};
 use protocol::access::{Action, permit, permit_on};
 use protocol::conversation::Conversation;
 use routing::command::Command;
@@ -101,6 +102,7 @@ pub(super) async fn apply_macro(
             operation: planner.operation(action).await?,
         });
     }
+    let (resource, mut is_repeated) = (id_of::<Macro>(&request.name), false);
     if !steps.is_empty() {
         let run = MacroRun {
             plan: Plan {
@@ -115,15 +117,13 @@ pub(super) async fn apply_macro(
             },
             may_write: identity.has_authority_over(Action::PostMessage, &view),
         };
-        state
-            .submit(
-                &identity,
-                key,
-                Command::Automation(Box::new(AutomationCommand::RunMacro(run))),
-            )
-            .await
-            .map(drop)?;
+        let command = Command::Automation(Box::new(AutomationCommand::RunMacro(run)));
+        is_repeated = state.submit(&identity, key, command).await?.repeated;
         view = state.view(identity.tenant, conversation).await?;
+    }
+    // The macro has run, so a failure to count it must not make the caller run it again.
+    if !is_repeated && let Err(problem) = Box::pin(usage::count(&state, identity.tenant, &resource)).await {
+        tracing::warn!(tenant = %identity.tenant, code = %problem.code, "failed to count the use of a macro");
     }
     Ok(axum::Json(MacroResponse {
         conversation: state.render_conversation(&identity, &view),

@@ -200,6 +200,12 @@ impl Fixture {
             .ok();
     }
 
+    /// Excludes a conversation's rating with a reason, or includes it again without one.
+    pub(super) async fn exclude_rating(&self, id: &str, reason: Option<&str>) {
+        let body = json!({"excluded": reason.is_some(), "reason": reason});
+        self.post(id, "rating-exclusion", &supervisor(), body).await;
+    }
+
     pub(super) async fn start(&self, name: &str) -> String {
         let started = self
             .rig

@@ -13,6 +13,10 @@ async fn every_number_agrees_with_its_list() {
     fixture.add_chats().await;
     fixture.add_bot_failures().await;
     fixture.add_team_chat().await;
+    let unfair = fixture
+        .import("unfair", fixture.day_ms, [1, 2, 60], json!({"rating": 1}))
+        .await;
+    fixture.exclude_rating(&unfair, Some("Meant for the carrier")).await;
     for kind in "overview agents teams queues channels tags sla satisfaction quality bots business".split(' ') {
         let report = fixture.get(&format!("summary?report={kind}")).await;
         let rows = items(&report["rows"]).iter();

@@ -7,7 +7,7 @@ use super::fixture::{DAY_MS, Fixture, date, items};
 
 /// Checks the values at a JSON pointer into a report. `expected` is keyed by metric.
 #[track_caller]
-fn assert_values(report: &Value, pointer: &str, expected: &Value) {
+pub(super) fn assert_values(report: &Value, pointer: &str, expected: &Value) {
     for (key, value) in expected.as_object().unwrap() {
         let column = items(&report["metrics"])
             .iter()
@@ -21,7 +21,7 @@ fn assert_values(report: &Value, pointer: &str, expected: &Value) {
     }
 }
 
-async fn assert_totals(fixture: &Fixture, expected: Value) {
+pub(super) async fn assert_totals(fixture: &Fixture, expected: Value) {
     for (params, values) in expected.as_object().unwrap() {
         assert_values(
             &fixture.get(&format!("summary?report={params}")).await,
@@ -228,8 +228,8 @@ async fn csv_has_labels_local_dates_and_no_formulas() {
         lines[0].starts_with("\u{feff}Topic,New conversations,Resolved,Unresolved,First response time,"),
         "{rows}"
     );
-    assert_eq!(lines[1], "'=1+1,1,1,0,0:00:30,0:05:00,100%,,,,2");
-    assert_eq!(lines[5..], ["Total,3,4,0,0:01:30,0:10:00,75%,,50%,,2"]);
+    assert_eq!(lines[1], "'=1+1,1,1,0,0:00:30,0:05:00,100%,,,,2,0,0%");
+    assert_eq!(lines[5..], ["Total,3,4,0,0:01:30,0:10:00,75%,,50%,,2,0,0%"]);
 
     let series = fixture
         .get_as(&sue, "summary?format=series_csv&language=ja&time_zone=Asia/Tokyo")

@@ -17,6 +17,11 @@ async fn apply(rig: &TestNode, id: &str, actions: Value, draft_reply: bool) -> T
     .await
 }
 
+async fn uses(rig: &TestNode) -> Value {
+    let usage = rig.get("/v1/reports/usage?kind=macro", &testing::supervisor()).await;
+    usage.ok()["uses"]["test"].take()
+}
+
 #[tokio::test]
 async fn a_macro_drafts_or_sends_its_reply_and_triggers_rules() {
     let rig = rig().await;
@@ -30,6 +35,7 @@ async fn a_macro_drafts_or_sends_its_reply_and_triggers_rules() {
     assert_eq!(entries(&rig, &id, "message", "/author/role").await, ["agent"]);
     settle(&rig).await;
     assert_eq!(entries(&rig, &id, "automation", "/is_macro").await, [true, true, false]);
+    assert_eq!(uses(&rig).await, 2);
 }
 
 #[tokio::test]
@@ -45,6 +51,7 @@ async fn a_macro_applies_all_of_its_actions_or_none() {
     .await;
     assert_eq!(response.problem(), (409, "wrong_presence"));
     assert!(notes(&rig, &id).await.is_empty());
+    assert_eq!(uses(&rig).await, 0);
 }
 
 #[tokio::test]

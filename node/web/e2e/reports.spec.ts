@@ -245,7 +245,12 @@ test("an administrator enters costs and schedules the business results", async (
 
   await reports.exportAs("Email on a schedule");
   await page.getByRole("textbox", { name: /^Name/ }).fill("Daily results");
-  await page.getByRole("textbox", { name: "Recipients" }).fill("lead@example.org\nbounce@example.org");
+  await button("Recipients").click();
+  for (const address of ["lead@example.org", "bounce@example.org"]) {
+    await page.getByRole("combobox", { name: "Recipients" }).fill(address);
+    await page.getByRole("option", { name: `Create “${address}”` }).click();
+  }
+  await page.keyboard.press("Escape");
   await reports.choose("Frequency", "Daily");
   await save(page);
   await button("Send now").click();

@@ -16,7 +16,7 @@ import styles from "./Composer.module.css";
 import { type CannedResponse, contentOf, inlined, isEmbedded, personalName } from "./canned/content";
 import { FileCount } from "./canned/FileCount";
 import { CannedDialog } from "./canned/lazy";
-import { personalQuery } from "./canned/queries";
+import { countUse, personalQuery } from "./canned/queries";
 
 const MAX_SUGGESTIONS = 50;
 /** The server's limit for one note. */
@@ -81,12 +81,12 @@ export function useSuggestions(
   function cannedResponses(query: string): Suggestion[] {
     const has = (text: string) => text.toLowerCase().includes(query);
     const all = [
-      ...personal.map((saved) => ({ ...saved, isPersonal: true })),
+      ...personal.map((saved) => ({ ...saved, sharedName: undefined })),
       ...shared.map(({ name, resource }) => ({
         id: `shared ${name}`,
         name: displayName("canned_response", name),
         response: resource,
-        isPersonal: false,
+        sharedName: name,
       })),
       // Without a draft, as in an edit of a sent message, nothing can be attached.
     ].filter(({ response }) => id || !response.files?.length);
@@ -95,16 +95,20 @@ export function useSuggestions(
       ...all.filter(({ response }) => has(response.text)),
     ]);
     const names = { customer: conversation && personalName(conversation), agent: session.name };
-    const found = [...matches].slice(0, MAX_SUGGESTIONS).map(({ id, name, response, isPersonal }): Suggestion => {
+    const found = [...matches].slice(0, MAX_SUGGESTIONS).map(({ id, name, response, sharedName }): Suggestion => {
       const content = contentOf(response, names, { hasImages: isEmail });
       const marks = (
         <>
           <FileCount response={response} />
-          {isPersonal && <Badge>{t("composer.canned.personal")}</Badge>}
+          {!sharedName && <Badge>{t("composer.canned.personal")}</Badge>}
         </>
       );
       const description = plainText({ content });
-      return { id, label: name, description, marks, insert: () => insertCanned(response, content) };
+      function insert() {
+        insertCanned(response, content);
+        if (sharedName) countUse(sharedName);
+      }
+      return { id, label: name, description, marks, insert };
     });
     // After a query, Enter must still send text such as `/tmp`.
     if (query || !isAgent) return found;

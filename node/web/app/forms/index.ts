@@ -32,4 +32,5 @@ export * from "./Tiles";
 export * from "./useAction";
 export * from "./useConfirm";
 export * from "./useForm";
+export * from "./useUsage";
 export * from "./values";

@@ -4,7 +4,7 @@ import { GoalValue } from "@/charts";
 import { locale, t } from "@/i18n";
 import { Avatar, ChannelIcon, EmptyState, Panel, Select, Table, Tooltip, usePager } from "@/ui";
 import { changeOf, formatValue } from "./format";
-import { dimensionsOf, hasList, type Metric, SERVICE_LEVEL, type Summary } from "./model";
+import { DIMENSIONS, dimensionsOf, hasList, type Metric, oneOf, SERVICE_LEVEL, type Summary } from "./model";
 import styles from "./Reports.module.css";
 import { useReportUrl } from "./useReportUrl";
 
@@ -31,9 +31,9 @@ function Change({ metric, now, before }: { metric: Metric; now?: number | null; 
   );
 }
 
-/** The rows of a report. A name filters the report, and a number opens its list. */
+/** The rows of a report. A name filters the report or opens its profile, and a number opens its list. */
 export function Breakdown({ summary }: { summary: Summary }) {
-  const { report, query, search, href, go } = useReportUrl();
+  const { report, ranking, query, search, href, go } = useReportUrl();
   const { metrics, by } = summary;
   const sort = search.get("sort") ?? metrics[0]?.key;
   const isAscending = search.get("order") === "asc";
@@ -83,8 +83,8 @@ export function Breakdown({ summary }: { summary: Summary }) {
   ) {
     return columns.map((metric) => {
       const index = metrics.indexOf(metric);
-      // A row that is new counts from zero, unless the whole comparison period is empty.
-      const isCompared = Boolean(summary.previous?.totals[index]?.value);
+      // A row that is new counts from zero, unless the whole comparison period is empty. A ranking compares only its total.
+      const isCompared = Boolean(summary.previous?.totals[index]?.value) && (!ranking || row === undefined);
       const before = earlier?.[index]?.value ?? (metric.unit === "count" ? 0 : undefined);
       const { value, conversations } = values[index] ?? {};
       const text = value == null ? "–" : formatValue(metric, value);
@@ -110,6 +110,8 @@ export function Breakdown({ summary }: { summary: Summary }) {
     });
   }
 
+  const rowHref = (key: string) =>
+    ranking ? `/${ranking === "company" ? "companies" : "contacts"}/${encodeURIComponent(key)}` : href({ [by]: key });
   const groupings = dimensionsOf(report).map((id) => ({
     id,
     label: id === by ? summary.by_label : t(`reports.by.${id}`),
@@ -128,13 +130,15 @@ export function Breakdown({ summary }: { summary: Summary }) {
               onChange={(id) => go({ columns: id })}
             />
           )}
-          <Select
-            size="sm"
-            aria-label={t("reports.groupBy")}
-            items={groupings}
-            value={by}
-            onChange={(id) => go({ by: id })}
-          />
+          {!ranking && (
+            <Select
+              size="sm"
+              aria-label={t("reports.groupBy")}
+              items={groupings}
+              value={oneOf(DIMENSIONS, by)}
+              onChange={(id) => go({ by: id })}
+            />
+          )}
         </>
       }
     >
@@ -150,15 +154,19 @@ export function Breakdown({ summary }: { summary: Summary }) {
             {rows.map(({ key, label, values, previous, service_level_goal }) => (
               <tr key={key}>
                 <th scope="row">
-                  <Link className={styles.name} href={href({ [by]: key })}>
-                    <span aria-hidden>
-                      {by === "agent" && key && (
-                        <Avatar name={label} size="sm" kind={report === "bots" ? "bot" : "person"} />
-                      )}
-                      {by === "channel" && <ChannelIcon channel={key} />}
-                    </span>
-                    <span className="truncate">{label}</span>
-                  </Link>
+                  {ranking && !key ? (
+                    label
+                  ) : (
+                    <Link className={styles.name} href={rowHref(key)}>
+                      <span aria-hidden>
+                        {by === "agent" && key && (
+                          <Avatar name={label} size="sm" kind={report === "bots" ? "bot" : "person"} />
+                        )}
+                        {by === "channel" && <ChannelIcon channel={key} />}
+                      </span>
+                      <span className="truncate">{label}</span>
+                    </Link>
+                  )}
                 </th>
                 {cells(values, previous, service_level_goal, key)}
               </tr>

@@ -5,6 +5,7 @@ import { Badge, humanize, Panel, Select } from "@/ui";
 import { ConversationList, type Listed } from "./ConversationList";
 import { DownloadConversations } from "./DownloadConversations";
 import { useReportConversations } from "./queries";
+import { RatingExclusion } from "./RatingExclusion";
 import styles from "./Reports.module.css";
 import { useReportUrl } from "./useReportUrl";
 
@@ -50,6 +51,7 @@ export function Comments() {
         emptyTitle={t("reports.comments.empty")}
         renderText={(one) => <Answers {...one} />}
         renderValue={(one) => <Scores {...one} />}
+        renderAction={(one) => <RatingExclusion conversation={one} />}
       />
     </Panel>
   );

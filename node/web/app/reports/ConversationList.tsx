@@ -20,6 +20,8 @@ interface ConversationListProps {
   opensReviews?: boolean;
   renderText: (conversation: Listed) => ReactNode;
   renderValue: (conversation: Listed) => ReactNode;
+  /** Renders a button beside the row's link. */
+  renderAction?: (conversation: Listed) => ReactNode;
 }
 
 export function ConversationList({
@@ -29,6 +31,7 @@ export function ConversationList({
   opensReviews,
   renderText,
   renderValue,
+  renderAction,
 }: ConversationListProps) {
   const { agentName, queueName } = useNames();
   const time = new Intl.DateTimeFormat(locale, { dateStyle: "medium", timeStyle: "short", timeZone });
@@ -59,6 +62,7 @@ export function ConversationList({
                     </div>
                     <div className={styles.value}>{renderValue(conversation)}</div>
                   </Link>
+                  {renderAction?.(conversation)}
                 </li>
               ))}
           </ul>

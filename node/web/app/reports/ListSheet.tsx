@@ -10,10 +10,14 @@ import { formatPeriod, formatValue, pointLabels } from "./format";
 import { IntervalTable } from "./IntervalTable";
 import type { Metric, Summary } from "./model";
 import { useAgentIntervals, useReportConversations } from "./queries";
+import { RatingExclusion } from "./RatingExclusion";
 import styles from "./Reports.module.css";
 import { useReportUrl } from "./useReportUrl";
 
 const ORDERS = ["newest", "highest", "lowest"] as const;
+const EXCLUDED = "excluded_ratings";
+/** The metrics that an exclusion changes, whose lists therefore show whether a rating is excluded. */
+const OF_RATINGS = ["csat", "bot_csat", "ratings", "comments", "positive_comments", "negative_comments", EXCLUDED];
 
 /** The list behind the number that the URL identifies, if any. */
 export function ListSheet({ summary }: { summary: Summary }) {
@@ -150,6 +154,9 @@ function Conversations({ summary, metric }: ListProps) {
         opensReviews={opensReviews}
         renderText={renderText}
         renderValue={renderValue}
+        renderAction={(one) =>
+          OF_RATINGS.includes(metric.key) && <RatingExclusion conversation={one} isExcluded={metric.key === EXCLUDED} />
+        }
       />
     </>
   );

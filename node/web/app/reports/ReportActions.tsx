@@ -2,7 +2,7 @@ import { useMutation } from "@tanstack/react-query";
 import { BookOpen, CalendarClock, ChartLine, Code, Download, Printer, Table2 } from "lucide-react";
 import { useState } from "react";
 import { saveFile } from "@/contacts/actions";
-import { apiFetch, errorMessage, nextStep } from "@/data";
+import { apiFetch, errorMessage, nextStep, useCan } from "@/data";
 import { CopyField, useCanWrite } from "@/forms";
 import { t } from "@/i18n";
 import {
@@ -52,14 +52,18 @@ export function Definitions({ terms }: { terms: { label: string; definition: str
 }
 
 export function ExportMenu({ summary }: { summary: Summary }) {
-  const { report, query } = useReportUrl();
+  const { report, ranking, query } = useReportUrl();
   const canSchedule = useCanWrite("report_schedule");
+  const canExportRows = useCan("data:export") || !ranking;
   const [showsApi, setShowsApi] = useState(false);
   const pathOf = (format: string) => `/v1/reports/summary?${toSearch({ ...query, ...reportLanguage, format })}`;
   const download = useMutation({
     mutationFn: async (format: "csv" | "series_csv") => {
       const content = await (await apiFetch(pathOf(format))).blob();
-      saveFile(`${report}${format === "csv" ? "" : `_by_${summary.interval}`}_${query.from}_${query.to}.csv`, content);
+      saveFile(
+        `${ranking ?? report}${format === "csv" ? "" : `_by_${summary.interval}`}_${query.from}_${query.to}.csv`,
+        content,
+      );
     },
     onError: (error) => toast.error(errorMessage(error)),
   });
@@ -70,7 +74,13 @@ export function ExportMenu({ summary }: { summary: Summary }) {
           {t("reports.export")}
         </Button>
         <Menu placement="bottom end" disabledKeys={summary.incomplete ? ["rows", "series"] : []}>
-          <MenuItem id="rows" icon={Table2} onAction={() => download.mutate("csv")}>
+          <MenuItem
+            id="rows"
+            icon={Table2}
+            onAction={() =>
+              canExportRows ? download.mutate("csv") : toast(t("reports.export.forbidden", { next: nextStep() }))
+            }
+          >
             {t("reports.export.rows")}
           </MenuItem>
           <MenuItem id="series" icon={ChartLine} onAction={() => download.mutate("series_csv")}>
@@ -80,7 +90,7 @@ export function ExportMenu({ summary }: { summary: Summary }) {
             {t("ui.print")}
           </MenuItem>
           <MenuSeparator />
-          {canSchedule ? (
+          {ranking ? null : canSchedule ? (
             <MenuItem id="schedule" icon={CalendarClock} href={`/reports/schedules/new?${toSearch(query)}`}>
               {t("reports.export.schedule")}
             </MenuItem>

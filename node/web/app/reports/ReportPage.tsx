@@ -17,9 +17,9 @@ import { useReportUrl } from "./useReportUrl";
 const COMPARISONS: string[] = ["agents", "teams", "queues", "channels", "tags"];
 
 export function ReportPage() {
-  const { report, query, search } = useReportUrl();
+  const { report, ranking, query, search } = useReportUrl();
   const result = useSummary(query);
-  const isTableFirst = COMPARISONS.includes(report);
+  const isTableFirst = Boolean(ranking) || COMPARISONS.includes(report);
   const counting = t(report === "workload" ? "reports.counting.workload" : "reports.counting.conversations");
   const actions = result.data && (
     <>

@@ -3,11 +3,13 @@ import {
   BookDashed,
   Bookmark,
   Bot,
+  Building2,
   CalendarCheck,
   CalendarClock,
   ClipboardCheck,
   Clock,
   Coins,
+  Contact,
   Grid3x3,
   HeartCrack,
   Layers,
@@ -47,6 +49,8 @@ const PAGES = [
   { id: "queues", group: "conversations", icon: Layers },
   { id: "channels", group: "conversations", icon: MessagesSquare },
   { id: "tags", group: "conversations", icon: Tags },
+  { id: "customers", group: "insights", icon: Contact },
+  { id: "companies", group: "insights", icon: Building2 },
   { id: "topics", group: "insights", icon: Shapes },
   { id: "content-gaps", group: "insights", icon: BookDashed },
   { id: "churn-risk", group: "insights", icon: HeartCrack },
@@ -95,9 +99,12 @@ export function ReportsLayout(): ReactElement {
   const isPhone = useIsPhone();
   const canRead = useCan("reports:read");
   const canManage = useCan("settings:read");
+  const [readsContacts, readsConversations] = [useCan("contacts:read"), useCan("conversations:read")];
   const allowed: Record<string, boolean> = {
     adherence: useCan("workforce:read"),
-    "churn-risk": useCan("contacts:read"),
+    "churn-risk": readsContacts,
+    customers: readsContacts && readsConversations,
+    companies: readsContacts && readsConversations,
   };
   const pages = PAGES.filter(({ id, group }) => allowed[id] ?? (canManage || group !== "manage"));
   const page = pages.find((page) => page.id === id);

@@ -1,12 +1,14 @@
-import { namedChoices, nextStep, useCan, useResources } from "@/data";
+import { useQuery } from "@tanstack/react-query";
+import { api, keys, namedChoices, nextStep, unwrap, useCan, useNames, useResources } from "@/data";
 import { browserZone, timeZones } from "@/data/period";
 import {
   Advanced,
   AgentField,
   ChoiceField,
+  ChoicesField,
   type EditorProps,
   FieldRow,
-  ListField,
+  inWorkspace,
   Loaded,
   QueueField,
   type Resource,
@@ -14,7 +16,7 @@ import {
   TeamField,
   useResourceList,
 } from "@/forms";
-import { apiLanguage, nativeName, t } from "@/i18n";
+import { apiLanguage, locale, nativeName, t } from "@/i18n";
 import { usePageLocation } from "@/navigation/location";
 import { Banner, Card, Checkbox, channelLabel, LinkButton, Select, TextField } from "@/ui";
 import { Delivery, LastDelivery } from "./Delivery";
@@ -38,6 +40,21 @@ function initialSchedule(search: URLSearchParams, mailbox = ""): Schedule {
     recipients: [],
     mailbox,
   };
+}
+
+/** Returns the active members who have an email address, with that address as their ID. */
+function useMembers() {
+  const { agentName } = useNames();
+  const { data } = useQuery({
+    queryKey: [...keys.members, "accounts"],
+    queryFn: () => unwrap(api.GET("/v1/admin/tenants/{tenant}/accounts", inWorkspace())),
+    enabled: useCan("members:read"),
+  });
+  return (data?.accounts ?? [])
+    .flatMap(({ agent, email, disabled }) =>
+      email && !disabled ? [{ id: email, label: agentName(agent), description: email }] : [],
+    )
+    .sort((a, b) => a.label.localeCompare(b.label, locale));
 }
 
 export function SchedulesPage() {
@@ -91,6 +108,7 @@ function ScheduleFields({
   const tags = namedChoices("tag", useResources("tag").data);
   const any = { isOptional: true, placeholder: t("reports.schedule.all") };
   const isAdministrator = useCan("settings:write");
+  const members = useMembers();
   const { search } = usePageLocation();
   const dropsFilters = !saved && Object.values(LISTS).some((list) => list && search.has(list));
   const groupings = dimensionsOf(report).map((id) => ({ id, label: t(`reports.by.${id}`) }));
@@ -118,7 +136,9 @@ function ScheduleFields({
           items={REPORTS.map((id) => ({ id, label: t(`reports.page.${id}`) }))}
           {...form.field("report")}
         />
-        <ListField
+        <ChoicesField
+          allowsCustom={isAdministrator || !members.length}
+          items={members}
           label={t("reports.schedule.recipients")}
           description={t(isAdministrator ? "reports.schedule.recipients.hint" : "reports.schedule.recipients.members")}
           {...form.field("recipients")}

@@ -1,7 +1,8 @@
 import type { paths, Schemas } from "@kaiwa/sdk";
 
 export type ReportKind = Schemas["ReportKind"];
-export type Dimension = Schemas["ReportDimension"];
+/** What a report can be filtered by. */
+export type Dimension = (typeof DIMENSIONS)[number];
 export type Summary = Schemas["ReportSummary"];
 export type Metric = Schemas["ReportColumn"];
 /** The parameters that a report shares with its lists and exports. */
@@ -31,7 +32,12 @@ export const DIMENSIONS = [
   "disposition",
   "sla",
   "handoff_reason",
-] as const satisfies Dimension[];
+] as const satisfies Schemas["ReportDimension"][];
+/** The pages that show the overview's metrics for the top customers or companies. */
+export const RANKINGS: Partial<Record<string, "customer" | "company">> = {
+  customers: "customer",
+  companies: "company",
+};
 export const COMPARISONS = ["previous", "year", "none"] as const;
 export const INTERVALS = ["hour", "day", "week", "month"] as const;
 export const SERVICE_LEVEL = "service_level";

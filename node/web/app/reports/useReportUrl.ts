@@ -1,7 +1,7 @@
 import { useNavigate } from "@tanstack/react-router";
 import { browserZone, datesOf, isTimeZone, PERIODS } from "@/data/period";
 import { usePageLocation } from "@/navigation/location";
-import { COMPARISONS, dimensionsOf, INTERVALS, LISTS, oneOf, REPORTS, type ReportQuery } from "./model";
+import { COMPARISONS, dimensionsOf, INTERVALS, LISTS, oneOf, RANKINGS, REPORTS, type ReportQuery } from "./model";
 
 /** New values of URL parameters. `undefined` removes one. */
 type Changes = Record<string, string | number | undefined>;
@@ -10,7 +10,8 @@ type Changes = Record<string, string | number | undefined>;
 export function useReportUrl() {
   const { base, search } = usePageLocation();
   const navigate = useNavigate();
-  const report = oneOf(REPORTS, base.split("/").at(-1)) ?? "overview";
+  const page = base.split("/").at(-1) ?? "";
+  const [report, ranking] = [oneOf(REPORTS, page) ?? "overview", RANKINGS[page]] as const;
   const [from, to, zone] = [search.get("from"), search.get("to"), search.get("time_zone")];
   const timeZone = zone && isTimeZone(zone) ? zone : browserZone();
   const preset = oneOf(PERIODS, search.get("period")) ?? (base.endsWith("/topics") ? "7d" : "30d");
@@ -20,7 +21,7 @@ export function useReportUrl() {
     time_zone: timeZone,
     compare: oneOf(COMPARISONS, search.get("compare")),
     interval: oneOf(INTERVALS, search.get("interval")),
-    by: oneOf(dimensionsOf(report), search.get("by")),
+    by: ranking ?? oneOf(dimensionsOf(report), search.get("by")),
   };
   for (const dimension of dimensionsOf(report)) {
     query[dimension] = search.get(dimension) ?? undefined;
@@ -40,7 +41,7 @@ export function useReportUrl() {
     return next.size ? `${base}?${next}` : base;
   }
   const go = (changes: Changes) => void navigate({ href: href(changes) });
-  return { report, query, search, timeZone, period: from && to ? ("custom" as const) : preset, href, go };
+  return { report, ranking, query, search, timeZone, period: from && to ? ("custom" as const) : preset, href, go };
 }
 
 /** Encodes the parameters that have a value. */

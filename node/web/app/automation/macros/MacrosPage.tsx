@@ -1,4 +1,4 @@
-import { Excerpt, ResourcePage, useSettingNames } from "@/forms";
+import { Excerpt, ResourcePage, useSettingNames, useUsage } from "@/forms";
 import { t } from "@/i18n";
 import { Card, TextField } from "@/ui";
 import { ActionEditor } from "../actions/ActionEditor";
@@ -6,6 +6,7 @@ import { actionErrors, numberActions, useActionText } from "../actions/model";
 
 export function MacrosPage() {
   const actionText = useActionText(useSettingNames());
+  const usage = useUsage("macro");
   return (
     <ResourcePage
       kind="macro"
@@ -21,7 +22,9 @@ export function MacrosPage() {
           label: t("automation.actions"),
           cell: ({ resource }) => <Excerpt>{resource.actions.map(actionText).join(" · ")}</Excerpt>,
         },
+        ...usage.columns,
       ]}
+      sort={usage.sort}
     >
       {({ form, saved }) => (
         <>

@@ -31,6 +31,11 @@ export async function deletePersonal(id: string): Promise<void> {
   await queryClient.invalidateQueries(personalQuery);
 }
 
+/** Counts a use of a shared response. The agent can do nothing about a failure, so it is not shown. */
+export function countUse(name: string): void {
+  api.POST("/v1/canned-responses/{name}/uses", { params: { path: { name } }, body: {} }).catch(() => undefined);
+}
+
 /** Stores a file for canned responses. Throws an `ApiError`. */
 export async function uploadCannedFile(file: File): Promise<Schemas["CannedFile"]> {
   const headers = { "content-type": "application/octet-stream" };

@@ -126,6 +126,10 @@ export function describeEvent(content: EntryContent, names: Names): string {
       return t("conversation.event.identified");
     case "rated":
       return [t("conversation.event.rated", { rating: content.rating }), content.comment].filter(Boolean).join(": ");
+    case "rating_exclusion": {
+      const key = content.excluded ? "conversation.event.ratingExcluded" : "conversation.event.ratingIncluded";
+      return [t(key, { name: name || t("conversation.system") }), content.reason].filter(Boolean).join(": ");
+    }
     case "undelivered":
       return describeFailure(content);
     case "email":

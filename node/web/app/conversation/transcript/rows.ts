@@ -232,6 +232,7 @@ const PROMINENT = [
   "transcript_emailed",
   "referenced",
   "rated",
+  "rating_exclusion",
   "undelivered",
   "callback_requested",
   "channel_changed",

@@ -6,7 +6,7 @@ import { fillMarkdown, fillPlaceholders } from "@/composer/canned/placeholders";
 import { plainText } from "@/conversation/drafts/document";
 import { Markdown } from "@/conversation/transcript/Markdown";
 import { useSession } from "@/data";
-import { Advanced, type EditorProps, Excerpt, QueuesField, ResourcePage, SchemaForm } from "@/forms";
+import { Advanced, type EditorProps, Excerpt, QueuesField, ResourcePage, SchemaForm, useUsage } from "@/forms";
 import { t } from "@/i18n";
 import { Card } from "@/ui";
 import { Bubble } from "../bots/Bubble";
@@ -56,6 +56,7 @@ function Fields({
 
 export function CannedResponsesPage() {
   const [isUploading, setUploading] = useState(false);
+  const usage = useUsage("canned_response");
   return (
     <ResourcePage
       kind="canned_response"
@@ -73,7 +74,9 @@ export function CannedResponsesPage() {
           ),
         },
         queuesColumn(),
+        ...usage.columns,
       ]}
+      sort={usage.sort}
       validate={({ text }) => ({
         "/text": !text && t("canned.error.empty"),
         "/files": isUploading && t("canned.error.uploading"),

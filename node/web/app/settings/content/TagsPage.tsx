@@ -32,7 +32,7 @@ function useUsage(): Map<string, number> | undefined {
 export function TagsPage() {
   const usage = useUsage();
   const usageColumn = {
-    label: t("resources.tag.usage"),
+    label: t("settings.usage"),
     cell: ({ name }: Item<"tag">) => usage && t("resources.tag.usage.count", { count: usage.get(name) ?? 0 }),
   };
   const canCount = useCan("reports:read");

@@ -4,11 +4,13 @@ import {
   ArrowUpDown,
   Bell,
   Bot,
+  Building2,
   CalendarClock,
   CalendarRange,
   ClipboardCheck,
   Clock,
   Coins,
+  Contact,
   FilePlus,
   Grid3x3,
   Layers,
@@ -44,6 +46,8 @@ export interface Place {
 
 type Row = [id: Suffix<MessageKey, "finder.page.">, href: string, LucideIcon, trail: MessageKey, needs: Permission[]];
 
+const RANKS_CONTACTS: Permission[] = ["reports:read", "contacts:read", "conversations:read"];
+
 /** The settings and reports that are part of other screens. The user needs all of the permissions. */
 const ELSEWHERE: Row[] = [
   ["contact-import", "/contacts", Upload, "shell.nav.contacts", ["contacts:write", "contacts:merge"]],
@@ -62,6 +66,10 @@ const ELSEWHERE: Row[] = [
   ["channel-report", "/reports/channels", MessagesSquare, "shell.nav.reports", ["reports:read"]],
   ["time-report", "/reports/workload", Clock, "shell.nav.reports", ["reports:read"]],
   ["bot-report", "/reports/bots", Bot, "shell.nav.reports", ["reports:read"]],
+  ["backlog", "/reports/overview?chart=backlog", LayoutDashboard, "shell.nav.reports", ["reports:read"]],
+  ["reopen-rate", "/reports/overview?chart=reopen_rate", LayoutDashboard, "shell.nav.reports", ["reports:read"]],
+  ["top-customers", "/reports/customers", Contact, "shell.nav.reports", RANKS_CONTACTS],
+  ["top-companies", "/reports/companies", Building2, "shell.nav.reports", RANKS_CONTACTS],
   ["wallboard", "/live", Activity, "shell.nav.live", ["reports:read"]],
   ["workforce", "/workforce", CalendarRange, "shell.nav.workforce", ["workforce:read"]],
   ["quality", "/quality/scorecards", ClipboardCheck, "shell.nav.quality", ["quality:manage"]],

@@ -46,6 +46,13 @@ def check_reports(shop):
     for metric in ("created", "resolved", "first_response_time", "resolution_time", "csat"):
         assert 0.75 < current[metric] / previous[metric] < 1.3, metric
     assert current["csat"] > 0.8 and current["first_contact_resolution"] > 0.75
+    assert 0 < current["reopen_rate"] < 0.1
+    companies = shop.get(f"/v1/reports/summary?by=company&{shop.last(30)}")
+    assert len(companies["rows"]) > 2
+    column = [metric["key"] for metric in companies["metrics"]].index("backlog")
+    assert 1 < max(point["values"][column]["value"] for point in companies["previous"]["series"]) < 15
+    for kind in ("canned_response", "macro"):
+        assert any(shop.get(f"/v1/reports/usage?kind={kind}")["uses"].values()), kind
     assert all(0.75 < side["quality_score"] < 1 for side in shop.report("quality", shop.last(30)))
     topics = {topic["label"]: topic["trend"] for topic in shop.get(f"/v1/reports/topics?{shop.last(7)}")["topics"]}
     assert topics["Promo code"] == "rising" and len(topics) > 8

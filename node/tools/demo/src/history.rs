@@ -13,7 +13,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use protocol::import::{self, ImportConversation, ImportReport, ImportStatus};
 use reqwest::Method;
-use routing::ids::Millis;
+use routing::ids::{ConversationId, Millis};
 use runtime::clock::now_ms;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
@@ -28,6 +28,16 @@ const DAYS: u64 = 63;
 const REPORT_DAYS: u64 = 30;
 /// An order is attributed only to a conversation of the last seven days.
 const ORDER_DAYS: u64 = 6;
+/// About one in this many answered emails is reopened.
+const REOPENED_ONE_IN: u64 = 8;
+/// About one in this many of the lowest ratings is excluded from reports.
+const EXCLUDED_ONE_IN: u64 = 3;
+/// How often agents inserted the canned responses of `shop/tenant.toml`.
+const CANNED_USES: [(&str, u64); 3] = [
+    ("Greeting", 64),
+    ("Ask for the order number", 37),
+    ("Refund issued", 12),
+];
 const MINUTE_MS: Millis = 60_000;
 const DAY_MS: Millis = 86_400_000;
 /// The conversations per request. Lists and searches wait while they are indexed, which is slow in a debug build.
@@ -71,6 +81,7 @@ async fn add_missing(fixture: &Fixture) -> Result<()> {
                 let id = result.conversation.context("an imported conversation has no ID")?;
                 let age = age_in_days(line, now_ms);
                 reviewer.sample(id, line, age).await?;
+                follow_up(fixture, id, line).await?;
                 if age < ORDER_DAYS && (line.rating == Some(5) || line.queue.as_deref() == Some("Sales")) {
                     record_order(fixture, line).await?;
                 }
@@ -79,6 +90,7 @@ async fn add_missing(fixture: &Fixture) -> Result<()> {
         wait_until_indexed(fixture).await;
     }
     reviewer.open_dispute_and_calibration().await?;
+    use_canned_responses(fixture).await?;
     workforce::plan(fixture, now_ms).await
 }
 
@@ -103,6 +115,40 @@ async fn wait_for_bots(fixture: &Fixture) -> Result<()> {
         sleep(POLL_INTERVAL).await;
     }
     bail!("the bots' agents were not created within a minute")
+}
+
+/// Lets the supervisor reopen a few conversations and exclude a few ratings. An import can express neither.
+async fn follow_up(fixture: &Fixture, id: ConversationId, line: &ImportConversation) -> Result<()> {
+    let mut steps = Vec::new();
+    // The simulated agents would answer a live chat.
+    let is_answered_email = line.channel.as_deref() == Some("email") && line.assigned_at_ms.is_some();
+    if is_answered_email && line.started_at_ms.is_multiple_of(REOPENED_ONE_IN) {
+        steps.push(("reopen", json!({})));
+        steps.push(("macros", json!({"macro": "nothing-to-add"})));
+    }
+    if line.rating == Some(1) && line.started_at_ms.is_multiple_of(EXCLUDED_ONE_IN) {
+        let exclusion = json!({"excluded": true, "reason": "The customer was upset with the carrier, not with us."});
+        steps.push(("rating-exclusion", exclusion));
+    }
+    for (action, body) in steps {
+        let path = format!("/v1/conversations/{id}/{action}");
+        fixture.supervise(Method::POST, &path, body).await?;
+    }
+    Ok(())
+}
+
+/// Counts the uses that [`CANNED_USES`] has and the canned responses lack.
+async fn use_canned_responses(fixture: &Fixture) -> Result<()> {
+    let path = "/v1/reports/usage?kind=canned_response";
+    let usage = fixture.supervise(Method::GET, path, Value::Null).await?;
+    for (name, wanted) in CANNED_USES {
+        // The user may have deleted it.
+        for _ in usage["uses"][name].as_u64().unwrap_or(wanted)..wanted {
+            let path = format!("/v1/canned-responses/{name}/uses");
+            fixture.supervise(Method::POST, &path, json!({})).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Lets a conversation's customer place an order, for the report on business results.

@@ -18,6 +18,8 @@ const WEEK_PROFILE: [u64; 7] = [22, 20, 19, 19, 18, 13, 11];
 const DAY_PROFILE: [(u64, u32); 8] = [(9, 6), (10, 10), (11, 10), (12, 7), (13, 7), (14, 9), (15, 8), (16, 4)];
 const SURGE_DAYS: u64 = 4;
 const SURGE_PER_DAY: u64 = 4;
+/// The numbers of a working day's orders that are out of stock. They stay open overnight, and so make up the backlog.
+const BACK_ORDERS: [u64; 2] = [900, 901];
 
 /// Returns the conversations that have ended by `now_ms`.
 pub(super) fn generate(personas: &Personas, now_ms: Millis) -> Vec<ImportConversation> {
@@ -31,6 +33,8 @@ pub(super) fn generate(personas: &Personas, now_ms: Millis) -> Vec<ImportConvers
         };
         let count = WEEK_PROFILE[weekday(day) as usize - 1] + arrival(999).random.random_range(0..7_u64) - 3;
         all.extend((0..count).filter_map(|number| arrival(number).with_person()));
+        let back_orders = BACK_ORDERS.into_iter().filter(|_| weekday(day) <= 5);
+        all.extend(back_orders.filter_map(|number| arrival(number).with_back_order()));
         for (subject, chat) in (1_u64..).zip(&STORIES.bot_chats) {
             let count = match chat.every_days {
                 Some(days) => u64::from((day + subject).is_multiple_of(days)),
@@ -139,6 +143,41 @@ impl Arrival<'_> {
             closed_at_ms: Some(at_ms),
             disposition: Some(dialog.disposition.unwrap_or_else(|| "Answered".to_owned())),
             ..line
+        })
+    }
+
+    /// Nobody replies in writing, because an imported reply would count all of its days as handle time.
+    fn with_back_order(mut self) -> Option<ImportConversation> {
+        let dialog = Dialog {
+            queue: "Support".to_owned(),
+            ..Dialog::default()
+        };
+        let (started_at_ms, staff) = self.meet(&dialog)?;
+        let tea = ["Gyokuro", "Hojicha", "Genmaicha", "Matcha"].choose(&mut self.random)?;
+        let customer = dialog.choose_customer(&mut self.random);
+        let closed_at_ms = started_at_ms + (1 + (self.day + self.number) % 3) * DAY_MS;
+        let message = |author: ImportAuthor, at_ms: Millis, text: String| ImportMessage {
+            author,
+            note: author == ImportAuthor::Agent,
+            at_ms,
+            text,
+            ..ImportMessage::default()
+        };
+        let question = format!("Please reserve a tin of {tea} for me when it is back in stock.");
+        let note = "Confirmed by phone. Waiting for the next delivery.".to_owned();
+        let notice = format!("{tea} is back in stock, and your tin has shipped.");
+        Some(ImportConversation {
+            channel: Some("email".to_owned()),
+            attributes: [("subject".to_owned(), Attribute::Text(format!("Reserve {tea}")))].into(),
+            agent: Some(staff.name.clone()),
+            closed_at_ms: Some(closed_at_ms),
+            resolved: Some(true),
+            messages: vec![
+                message(ImportAuthor::Customer, started_at_ms, question),
+                message(ImportAuthor::Agent, started_at_ms + 5 * MINUTE_MS, note),
+                message(ImportAuthor::System, closed_at_ms, notice),
+            ],
+            ..self.start(customer, &dialog.queue, started_at_ms)
         })
     }
 

@@ -56,7 +56,7 @@ impl<'a> Reviewer<'a> {
 
     /// Reviews a conversation if it is in the sample. The score agrees with the customer's rating.
     pub(super) async fn sample(&self, id: ConversationId, line: &ImportConversation, age_in_days: u64) -> Result<()> {
-        let is_sampled = line.started_at_ms.is_multiple_of(SAMPLE_ONE_IN);
+        let is_sampled = line.assigned_at_ms.is_some() && line.started_at_ms.is_multiple_of(SAMPLE_ONE_IN);
         let Some(agent) = line.agent.as_ref().filter(|_| is_sampled) else {
             return Ok(());
         };

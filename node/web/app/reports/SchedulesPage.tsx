@@ -1,5 +1,5 @@
 import { useQuery } from "@tanstack/react-query";
-import { api, keys, namedChoices, nextStep, unwrap, useCan, useNames, useResources } from "@/data";
+import { api, keys, namedChoices, nextStep, unwrap, useCan, useResources } from "@/data";
 import { browserZone, timeZones } from "@/data/period";
 import {
   Advanced,
@@ -8,6 +8,7 @@ import {
   ChoicesField,
   type EditorProps,
   FieldRow,
+  fetchAgents,
   inWorkspace,
   Loaded,
   QueueField,
@@ -43,18 +44,27 @@ function initialSchedule(search: URLSearchParams, mailbox = ""): Schedule {
 }
 
 /** Returns the active members who have an email address, with that address as their ID. */
-function useMembers() {
-  const { agentName } = useNames();
-  const { data } = useQuery({
-    queryKey: [...keys.members, "accounts"],
-    queryFn: () => unwrap(api.GET("/v1/admin/tenants/{tenant}/accounts", inWorkspace())),
-    enabled: useCan("members:read"),
-  });
-  return (data?.accounts ?? [])
-    .flatMap(({ agent, email, disabled }) =>
-      email && !disabled ? [{ id: email, label: agentName(agent), description: email }] : [],
-    )
-    .sort((a, b) => a.label.localeCompare(b.label, locale));
+async function fetchMembers() {
+  const [agents, { accounts }, { roles }] = await Promise.all([
+    fetchAgents(),
+    unwrap(api.GET("/v1/admin/tenants/{tenant}/accounts", inWorkspace())),
+    unwrap(api.GET("/v1/admin/tenants/{tenant}/roles", inWorkspace())),
+  ]);
+  const emails = new Map(accounts.filter(({ disabled }) => !disabled).map(({ agent, email }) => [agent, email]));
+  const readers = roles.filter(({ permissions }) => permissions.includes("reports:read"));
+  return agents
+    .flatMap(({ id, settings }) => {
+      const [email, readsReports] = [emails.get(id), readers.some(({ name }) => name === settings.role)] as const;
+      return email ? [{ item: { id: email, label: settings.name, description: email }, readsReports }] : [];
+    })
+    .sort((a, b) => a.item.label.localeCompare(b.item.label, locale));
+}
+
+/** Returns the members to offer as recipients. Only an administrator can send a report to those who cannot read it. */
+function useMembers(isAdministrator: boolean) {
+  const enabled = useCan("members:read");
+  const { data = [] } = useQuery({ queryKey: [...keys.members, "recipients"], queryFn: fetchMembers, enabled });
+  return data.filter(({ readsReports }) => isAdministrator || readsReports).map(({ item }) => item);
 }
 
 export function SchedulesPage() {
@@ -108,7 +118,7 @@ function ScheduleFields({
   const tags = namedChoices("tag", useResources("tag").data);
   const any = { isOptional: true, placeholder: t("reports.schedule.all") };
   const isAdministrator = useCan("settings:write");
-  const members = useMembers();
+  const members = useMembers(isAdministrator);
   const { search } = usePageLocation();
   const dropsFilters = !saved && Object.values(LISTS).some((list) => list && search.has(list));
   const groupings = dimensionsOf(report).map((id) => ({ id, label: t(`reports.by.${id}`) }));

@@ -112,6 +112,27 @@ fn transaction(command: Option<Command>, records: RecordWrite) -> Command {
 }
 
 #[test]
+fn a_copy_of_an_erased_source_is_not_created() {
+    let (mut fixture, source) = (Fixture::new(), ConversationId(2));
+    let erase = Command::Erase {
+        conversations: vec![source],
+        customers: Vec::new(),
+        by: Principal::Admin("root".to_owned()),
+    };
+    fixture.apply(None, erase).unwrap();
+    let copy_of = |source| {
+        Command::Transaction(Box::new(Transaction {
+            command: Some(receive()),
+            sources: vec![source],
+            ..Transaction::default()
+        }))
+    };
+    let refused = fixture.apply(None, copy_of(source)).unwrap_err();
+    assert_eq!(refused, Rejection::UnknownConversation(source));
+    assert!(!fixture.apply(None, copy_of(ConversationId(3))).unwrap().0.repeated);
+}
+
+#[test]
 fn a_duplicate_command_skips_the_other_parts() {
     let mut fixture = Fixture::new();
     let command = transaction(Some(receive()), put(EMAIL, Some(EMAIL), 1));

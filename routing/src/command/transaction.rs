@@ -25,6 +25,9 @@ pub struct Transaction {
     pub last_entry: Option<(ConversationId, Seq)>,
     /// The trust in `staff.` attributes of the conversation of `command`, by stored name. Other names are ignored.
     pub trust: BTreeMap<String, Trust>,
+    /// The conversations whose content `command` copies into its own. Their erasure and legal holds then reach it. None
+    /// may be erased, and there can be at most [`crate::limits::ERASE_BATCH_MAX`].
+    pub sources: Vec<ConversationId>,
     /// The records to check, store and delete.
     pub records: RecordWrite,
     /// The entries to append, at most [`crate::limits::TRANSACTION_ITEMS_MAX`].
@@ -55,6 +58,7 @@ impl Transaction {
         let mut rest = Self {
             command: None,
             trust: BTreeMap::new(),
+            sources: Vec::new(),
             ..self.clone()
         };
         let is_dropped = |part: &mut RecordPart| part.value.conversation == Some(conversation);

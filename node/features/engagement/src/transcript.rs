@@ -22,12 +22,11 @@ use engine::{AppState, Reply, query, routes};
 use policy::resources::{ChannelAccount, Resource, Widget};
 use protocol::access::{Action, Identity, permit_on};
 use protocol::conversation::{EntryContent, Party, TranscriptEntry};
-use routing::command::{Command, PrivacyCommand, Value};
+use routing::command::{Command, Value};
 use routing::conversation::channels::{ChannelAddress, SUBJECT, TRANSCRIPT_OF};
 use routing::conversation::email::{Email, RequesterReason};
 use routing::event::ConversationView;
 use routing::ids::{AgentId, Channel, ConversationId, Seq, TenantId};
-use routing::limits::ERASE_BATCH_MAX;
 use routing::platform::keys::RuleNumber;
 use runtime::budgets::Budget;
 use runtime::problem::Problem;
@@ -114,12 +113,11 @@ struct Source {
 impl Source {
     async fn load(
         state: &AppState,
-        caller: &Identity,
+        tenant: TenantId,
         view: ConversationView,
+        merged: &[ConversationView],
         with_contact: bool,
     ) -> Result<Self, Problem> {
-        let tenant = caller.tenant;
-        let merged = Box::pin(merged_into(state, caller, &view)).await?;
         let mut entries = Vec::new();
         for part in merged.iter().chain([&view]) {
             let customer = Identity::for_customer(tenant, part.customer.clone());
@@ -286,16 +284,17 @@ async fn download_transcript(
     }
     let brand = brand(&state, identity.tenant, &params).await?;
     let with_contact = params.with_name == Some(true) && identity.customer().is_none();
-    let source = Source::load(&state, &identity, view, with_contact).await?;
+    let merged = Box::pin(merged_into(&state, &identity, &view)).await?;
+    let source = Source::load(&state, identity.tenant, view, &merged, with_contact).await?;
     let transcript = source.transcript(&brand, params.language.as_deref(), params.time_zone.as_deref());
     Ok(transcript.to_text())
 }
 
 /// Emails the conversation's transcript to the customer.
 ///
-/// The email is sent from the tenant's first active mailbox and contains only the entries that the customer may see. It
-/// includes the same customer's conversations that were merged into this one. A transcript longer than 32 KiB omits its
-/// oldest messages, and says so.
+/// The email is sent from the tenant's first active mailbox and contains only the entries that the customer may see.
+/// From log version 2, it includes the same customer's conversations that were merged into this one. A transcript longer
+/// than 32 KiB omits its oldest messages, and says so.
 ///
 /// To prevent spam, a customer can make three requests per conversation, and only after a person has replied in it. No
 /// reply is needed if the address is the `email` attribute of the customer's token.
@@ -334,8 +333,14 @@ async fn email_transcript(
         let detail = "this tenant has no active mailbox; create a `channel` resource with `email` settings";
         Problem::unprocessable("no_mailbox", detail)
     })?;
+    // Only a transaction can make the erasure of a merged conversation reach the email.
+    let has_transactions = state.records(tenant).supports_transactions().await?;
+    let merged = match has_transactions {
+        true => Box::pin(merged_into(&state, &identity, &view)).await?,
+        false => Vec::new(),
+    };
     // The contact record is the staff's. A visitor may have been merged into the record of another person.
-    let source = Source::load(&state, &identity, view, is_staff).await?;
+    let source = Source::load(&state, tenant, view, &merged, is_staff).await?;
     let address = request.address.as_deref().or(source.contact["email"].as_str());
     let address = normalize_email(address.unwrap_or_default().trim().to_owned());
     if !registry::config(&mailbox.settings)?.is_valid_address(&address) {
@@ -402,41 +407,14 @@ async fn email_transcript(
         reply_window_ms: REPLY_WINDOW_MS,
         pace_ms: 0,
     };
-    let command = Box::pin(with_entry(&state, tenant, (conversation, start.conversation), command)).await?;
-    let receipt = state.submit(&identity, key, command).await?;
-    Box::pin(link_merged(&state, tenant, &source.merged, &receipt)).await;
-    Ok(receipt)
-}
-
-/// Makes the email derive from the merged conversations that it copies, so that their erasure and redaction reach it.
-async fn link_merged(state: &AppState, tenant: TenantId, merged: &[ConversationId], sent: &ReceiptBody) {
-    let Some(copy) = sent.conversation else { return };
-    for sources in merged.chunks(ERASE_BATCH_MAX) {
-        let command = Command::Privacy(PrivacyCommand::Index {
-            derived: sources.iter().map(|source| (*source, copy)).collect(),
-            addresses: Vec::new(),
-        });
-        if let Err(error) = state.backend.command(tenant, None, command).await {
-            let problem = Problem::from(error);
-            tracing::warn!(%tenant, %copy, code = %problem.code, "an emailed transcript was not linked to the merged conversations that it copies");
-        }
+    if !has_transactions {
+        return state.submit(&identity, key, command).await;
     }
-}
-
-/// Makes `command`, which starts the email `other`, also add a [`TranscriptEmailed`] entry to `source`.
-async fn with_entry(
-    state: &AppState,
-    tenant: TenantId,
-    (source, other): (ConversationId, ConversationId),
-    command: Command,
-) -> Result<Command, Problem> {
-    let mut transaction = Transaction::with_command(command.clone());
-    transaction.add_entry(source, &TranscriptEmailed { other });
-    match state.records(tenant).prepare(transaction).await {
-        // Log version 1 has no entries of features.
-        Err(problem) if problem.code == "feature_not_enabled" => Ok(command),
-        result => result,
-    }
+    let (mut transaction, other) = (Transaction::with_command(command), start.conversation);
+    transaction.derive_from(&source.merged);
+    transaction.add_entry(conversation, &TranscriptEmailed { other });
+    let command = state.records(tenant).prepare(transaction).await?;
+    state.submit(&identity, key, command).await
 }
 
 /// Returns whether the tenant has signed `address` into the customer's token.

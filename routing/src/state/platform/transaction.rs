@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::records;
 use crate::command::{Command, Transaction};
 use crate::event::{EntryKind, Event, Receipt};
-use crate::limits::{BODY_MAX_BYTES, TRANSACTION_ITEMS_MAX};
+use crate::limits::{BODY_MAX_BYTES, ERASE_BATCH_MAX, TRANSACTION_ITEMS_MAX};
 use crate::rejection::Rejection;
 use crate::state::conversation::message;
 use crate::state::draft::Draft;
@@ -19,6 +19,7 @@ pub(crate) fn apply(
 ) -> Result<Receipt, Rejection> {
     validate::at_most("number of entries", transaction.entries.len(), TRANSACTION_ITEMS_MAX)?;
     validate::at_most("number of events", transaction.events.len(), TRANSACTION_ITEMS_MAX)?;
+    validate::at_most("number of sources", transaction.sources.len(), ERASE_BATCH_MAX)?;
     // A writer that was fenced must learn that, and not why its command no longer fits.
     records::check_conditions(d, &transaction.records)?;
     if let Some((id, expected)) = transaction.last_entry {
@@ -44,6 +45,13 @@ pub(crate) fn apply(
     if let Some(id) = used.filter(|_| !transaction.trust.is_empty()) {
         let stated = transaction.trust.iter().map(|(name, trust)| (name.as_str(), *trust));
         message::record_trust(d, id, stated)?;
+    }
+    for &source in &transaction.sources {
+        let conversation = used.ok_or_else(|| validate::invalid("sources", "need a command on a conversation"))?;
+        if d.base().keys().is_erased(source) {
+            return Err(Rejection::UnknownConversation(source));
+        }
+        d.emit(Event::Derived { source, conversation });
     }
     let write = &transaction.records;
     let mut receipt = match write.parts.is_empty() && write.changes.is_empty() && write.feedback.is_empty() {

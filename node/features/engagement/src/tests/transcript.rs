@@ -189,6 +189,10 @@ async fn a_transcript_includes_only_the_same_customers_merged_conversations() {
     }
 
     let sent = rig.post(&url, &sue, json!({"address": "copy@example.org"})).await.ok();
+    // No further command links the email to its sources. The time of a test node's command is its index.
+    let began_ms = rig.node.began_ms.load(std::sync::atomic::Ordering::Relaxed);
+    let last_ms = began_ms + rig.node.state.read().index();
+    assert_eq!(sent["at_ms"], last_ms);
     let copy = format!("/v1/conversations/{}/entries", sent["conversation"].as_str().unwrap());
     let emailed = rig.get(&copy, &sue).await.text;
     assert!(

@@ -69,6 +69,12 @@ impl Transaction {
         self
     }
 
+    /// States that the conversation of the transaction's command copies `sources`, so that it is erased and held with them.
+    pub fn derive_from(&mut self, sources: &[ConversationId]) -> &mut Self {
+        self.rest.sources.extend_from_slice(sources);
+        self
+    }
+
     /// Requires that a conversation's record has `version`. 0 requires that it does not exist.
     pub fn expect<T>(
         &mut self,

@@ -3,7 +3,7 @@
 //! A revision replaces the entry as a redaction does, so lists, search, exports, bots and clients of release 1.0 all get
 //! the current text without knowing about revisions. An [`EntryRevised`] entry records it. That entry also stores the
 //! previous version, which only [`list_versions`] returns. The version is therefore encrypted, held, archived and erased
-//! with the transcript.
+//! with the transcript. A customer's revision also replaces the copies that splits have made of the entry.
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -11,6 +11,7 @@ use engine::feature::{Audience, EntryType};
 use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, PathParams};
 use engine::query::{self, FileState};
+use engine::service::privacy;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, routes};
@@ -21,6 +22,7 @@ use routing::conversation::files::ORIGINAL_EMAIL;
 use routing::event::{ConversationView, DELETED, Entry, EntryKind, PLACEHOLDER};
 use routing::ids::{AgentId, ConversationId, CustomerId, FileId, Millis, Seq, TenantId};
 use routing::platform::feature_history::FeatureEntry;
+use routing::platform::holds::HoldTarget;
 use routing::platform::keys::Slot;
 use runtime::limits::ENTRIES_PAGE_MAX;
 use runtime::metrics;
@@ -208,6 +210,65 @@ fn is_editable(body: &Text) -> bool {
     body.media_type == "text/plain" || body.media_type == text::markdown::MEDIA_TYPE
 }
 
+/// Returns the current versions of the copies that splits have left of the calling customer's entry, farthest first.
+async fn split_copies(
+    state: &AppState,
+    identity: &Identity,
+    entry: &Entry,
+) -> Result<Vec<(Entry, Option<Slot>)>, Problem> {
+    let (tenant, mut versions) = (identity.tenant, Vec::new());
+    for (view, seq) in crate::split::copies_of(state, tenant, entry.conversation, entry.seq).await? {
+        // Nobody may write into the conversation of another customer.
+        if !identity.may_see(&view) {
+            return Err(not_recallable(
+                "the message was copied to another conversation; send a correction instead",
+            ));
+        }
+        let version = current_version(state, tenant, view.conversation, seq).await?;
+        check_recallable(state, tenant, &view, &version.0).await?;
+        versions.push(version);
+    }
+    versions.reverse();
+    Ok(versions)
+}
+
+/// Replaces one entry of the caller with `body`, and deletes its file.
+async fn replace(
+    state: &AppState,
+    identity: &Identity,
+    (entry, expected): (Entry, Option<Slot>),
+    body: Text,
+    mentions: Vec<AgentId>,
+) -> Reply<ReceiptBody> {
+    let (by, kind, previous) = authorship(&entry.kind, identity.customer()).ok_or_else(Problem::internal)?;
+    // The entry comes last, so that an interrupted request can be retried.
+    if let EntryKind::File { file, .. } = entry.kind {
+        delete_file(state, identity, file).await?;
+    } else if body == previous {
+        return Ok(axum::Json(ReceiptBody {
+            at_ms: runtime::clock::now_ms(),
+            conversation: Some(entry.conversation),
+            seq: None,
+            epoch: None,
+            repeated: true,
+        }));
+    }
+    let deleted = body.text == DELETED;
+    let record = StoredRevision {
+        of: entry.seq,
+        deleted,
+        previous,
+    };
+    let command = Command::Revise(Box::new(Revision {
+        replacement: Redaction::new(&entry, expected, kind, body.into(), by),
+        record: record.to_entry(entry.kind.for_customer()),
+        mentions,
+    }));
+    let receipt = state.submit(identity, RequestKey::own(), command).await?;
+    metrics::inbox::entry_revised(if deleted { "delete" } else { "edit" });
+    Ok(receipt)
+}
+
 /// Replaces one of the caller's entries with `edit`, or deletes it if that is `None`.
 async fn revise(
     state: &AppState,
@@ -223,21 +284,26 @@ async fn revise(
         return Err(unknown_entry(seq));
     }
     let own = authorship(&entry.kind, identity.customer()).filter(|(by, ..)| *by == identity.principal());
-    let Some((by, kind, previous)) = own else {
+    let Some((_, kind, previous)) = own else {
         return Err(Problem::forbidden(
             "only its author can edit or delete a message or note",
         ));
     };
-    if is_customer && runtime::clock::now_ms() > entry.at_ms + CUSTOMER_WINDOW_MS {
+    let copies = match is_customer {
+        true => Box::pin(split_copies(state, identity, &entry)).await?,
+        false => Vec::new(),
+    };
+    // A copy has the time of its split, which must not extend the window.
+    let written_ms = copies
+        .iter()
+        .fold(entry.at_ms, |first, (copy, _)| first.min(copy.at_ms));
+    if is_customer && runtime::clock::now_ms() > written_ms + CUSTOMER_WINDOW_MS {
         return Err(not_recallable(
             "a customer can change a message for 15 minutes; send a correction instead",
         ));
     }
     check_recallable(state, tenant, &view, &entry).await?;
-    let file = match &entry.kind {
-        EntryKind::File { file, .. } => Some(*file),
-        _ => None,
-    };
+    let is_file = matches!(entry.kind, EntryKind::File { .. });
     let deleted = edit.is_none();
     let (body, mut mentions) = match edit {
         None => (Text::plain(DELETED), Vec::new()),
@@ -245,7 +311,7 @@ async fn revise(
     };
     if !deleted {
         let is_placeholder = |body: &Text| [DELETED, PLACEHOLDER].contains(&body.text.as_str());
-        if file.is_some() || !is_editable(&previous) || is_placeholder(&previous) {
+        if is_file || !is_editable(&previous) || is_placeholder(&previous) {
             let detail = "only text can be edited, and not after it was deleted or redacted";
             return Err(Problem::unprocessable("invalid_value", detail));
         }
@@ -263,38 +329,26 @@ async fn revise(
         }
         permit_on(identity, Action::PostNote, &view)?;
     }
-    if body == previous && file.is_none() {
-        return Ok(axum::Json(ReceiptBody {
-            at_ms: runtime::clock::now_ms(),
-            conversation: Some(conversation),
-            seq: None,
-            epoch: None,
-            repeated: true,
-        }));
-    }
-    // The entry comes last, so that an interrupted request can be retried.
-    if let Some(file) = file {
-        match delete_file(state, identity, file).await {
+    if is_customer && is_file {
+        let mut affected = vec![HoldTarget::Conversation(conversation)];
+        affected.extend(
+            copies
+                .iter()
+                .map(|(copy, _)| HoldTarget::Conversation(copy.conversation)),
+        );
+        match privacy::must_not_be_held(state, tenant, &affected).await {
             // A customer must not learn of a legal hold.
-            Err(problem) if is_customer && problem.code == "legal_hold" => {
+            Err(problem) if problem.code == "legal_hold" => {
                 return Err(not_recallable("the file can no longer be deleted"));
             }
             result => result?,
         }
     }
-    let record = StoredRevision {
-        of: seq,
-        deleted,
-        previous,
-    };
-    let command = Command::Revise(Box::new(Revision {
-        replacement: Redaction::new(&entry, expected, kind, body.into(), by),
-        record: record.to_entry(entry.kind.for_customer()),
-        mentions,
-    }));
-    let receipt = state.submit(identity, RequestKey::own(), command).await?;
-    metrics::inbox::entry_revised(if deleted { "delete" } else { "edit" });
-    Ok(receipt)
+    // The copies come first, so that an interrupted request can be retried.
+    for copy in copies {
+        let _ = replace(state, identity, copy, body.clone(), Vec::new()).await?;
+    }
+    replace(state, identity, (entry, expected), body, mentions).await
 }
 
 /// The new version of a message or note.

@@ -2,8 +2,9 @@
 //!
 //! A transcript never loses an entry, and each conversation has its own keys. The new conversation therefore gets a copy
 //! of the message and its files, and a [`ConversationSplit`] entry in each transcript links the two. The new
-//! conversation derives from the old one, whose erasure and legal holds reach it. Redaction finds the other copies of an
-//! entry with [`copies_of`], and deletion those of a file with [`copies_of_file`].
+//! conversation derives from the old one, whose erasure and legal holds reach it. Redaction and a customer's revision
+//! find the other copies of an entry with [`copies_of`], and deletion those of a file with
+//! [`copies_of_file`].
 
 use axum::extract::State;
 use engine::feature::{Audience, EntryType};

@@ -9,7 +9,7 @@ use protocol::inbox::{MessagePreview, PreviewSource};
 use routing::command::{Author, Body, MARKED_UNREAD, Reader, Value};
 use routing::conversation::files::ORIGINAL_EMAIL;
 use routing::conversation::rich::RICH;
-use routing::event::{ConversationView, Entry, EntryKind};
+use routing::event::{ConversationView, DELETED, Entry, EntryKind};
 use routing::helpdesk::ConversationStatus;
 use routing::ids::{AgentId, ConversationId, Seq};
 use routing::platform::contacts::NAME;
@@ -205,6 +205,8 @@ fn latest_preview(entries: &[Entry]) -> Option<(MessagePreview, bool)> {
     let mut previews = entries.iter().rev().filter_map(|entry| {
         let from = source(entry)?;
         let (text, is_file) = match &entry.kind {
+            // A message that the customer deleted still awaits a response, so `source` counts it.
+            EntryKind::Message { body, .. } if body.text == DELETED => return None,
             EntryKind::Message { body, .. } | EntryKind::Note { body, .. } => (one_line(&plain_text(body)?), false),
             EntryKind::File { name, .. } => (one_line(name), true),
             _ => return None,

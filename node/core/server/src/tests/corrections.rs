@@ -1,7 +1,10 @@
 //! Tests of marking conversations as unread, and of authors' edits and deletions.
 
+use std::sync::atomic::Ordering;
+
 use routing::platform::keys::Erasures;
 use serde_json::{Value, json};
+use testing::uploads::{PNG, send};
 use testing::{BERT, OWN_TENANT, TestNode, TestResponse, agent, customer, supervisor};
 
 use super::inbox::{numbers, staffed_rig, start, update};
@@ -38,6 +41,26 @@ async fn versions(rig: &TestNode, path: &str, seq: u64) -> Vec<Value> {
     let history = rig.get(&url, &owner.bearer).await.ok();
     let all = history["versions"].as_array().unwrap().iter();
     all.map(|version| version["body"]["text"].clone()).collect()
+}
+
+/// Makes the following commands `minutes` old. The window of customers is measured against the real clock.
+fn backdate(rig: &TestNode, minutes: u64) {
+    let at_ms = runtime::clock::now_ms() - minutes * 60_000;
+    rig.node.began_ms.store(at_ms, Ordering::Relaxed);
+}
+
+/// Splits off the entry `seq`, and returns the path of the new conversation.
+async fn split(rig: &TestNode, path: &str, seq: u64) -> String {
+    let url = format!("{path}/entries/{seq}/split");
+    let copy = rig.post(&url, &supervisor(), json!({"route": true})).await.ok();
+    format!("/v1/conversations/{}", copy["id"].as_str().unwrap())
+}
+
+/// Returns a conversation's first entry of the type `kind`.
+async fn first_entry(rig: &TestNode, path: &str, kind: &str) -> Option<Value> {
+    let page = rig.get(&format!("{path}/entries"), &supervisor()).await.ok();
+    let mut all = page["entries"].as_array().unwrap().iter();
+    all.find(|entry| entry["content"]["kind"] == kind).cloned()
 }
 
 async fn mark(rig: &TestNode, token: &str, id: &str, unread: bool) -> Value {
@@ -184,8 +207,10 @@ async fn an_edit_and_a_deletion_reach_every_reader_and_leave_a_history() {
 #[tokio::test]
 async fn a_customer_corrects_only_their_own_message() {
     let (rig, aiko, ann) = (staffed_rig().await, agent("aiko"), customer("ann"));
+    backdate(&rig, 0);
     let (path, _) = assigned(&rig).await;
     let note = write(&rig, &path, "notes", &aiko, "Refund?").await;
+    write(&rig, &path, "messages", &ann, "Hello").await;
     let seq = write(&rig, &path, "messages", &ann, MARKER).await;
     assert_eq!(delete(&rig, &path, note, &ann).await.problem(), (404, "unknown_entry"));
     let stranger = delete(&rig, &path, seq, &customer("bob")).await;
@@ -196,6 +221,76 @@ async fn a_customer_corrects_only_their_own_message() {
     assert!(shown.contains("okapi-42") && !shown.contains(MARKER), "{shown}");
     delete(&rig, &path, seq, &ann).await.ok();
     assert_eq!(versions(&rig, &path, seq).await, [MARKER, "okapi-42", "[deleted]"]);
+    let page = rig.get("/v1/conversations", &aiko).await.ok();
+    assert_eq!(page["conversations"][0]["preview"]["text"], "Hello");
+}
+
+#[tokio::test]
+async fn a_customer_has_fifteen_minutes_which_a_split_does_not_extend() {
+    let (rig, aiko, ann) = (staffed_rig().await, agent("aiko"), customer("ann"));
+    backdate(&rig, 16);
+    let (path, _) = assigned(&rig).await;
+    let old = write(&rig, &path, "messages", &ann, "old").await;
+    let reply = write(&rig, &path, "messages", &aiko, "reply").await;
+    backdate(&rig, 14);
+    let recent = write(&rig, &path, "messages", &ann, "recent").await;
+    let too_late = (409, "not_recallable");
+    assert_eq!(edit(&rig, &path, old, &ann, "x").await.problem(), too_late);
+    assert_eq!(delete(&rig, &path, old, &ann).await.problem(), too_late);
+    edit(&rig, &path, recent, &ann, "x").await.ok();
+    edit(&rig, &path, reply, &aiko, "x").await.ok();
+    let copy = split(&rig, &path, old).await;
+    assert_eq!(edit(&rig, &copy, 1, &ann, "x").await.problem(), too_late);
+}
+
+#[tokio::test]
+async fn a_customers_correction_reaches_both_sides_of_a_split() {
+    let (rig, ann) = (staffed_rig().await, customer("ann"));
+    backdate(&rig, 0);
+    let (path, _) = assigned(&rig).await;
+    let seq = write(&rig, &path, "messages", &ann, MARKER).await;
+    let copy = split(&rig, &path, seq).await;
+    edit(&rig, &path, seq, &ann, "second").await.ok();
+    edit(&rig, &copy, 1, &ann, "third").await.ok();
+    delete(&rig, &path, seq, &ann).await.ok();
+    for (path, seq) in [(&path, seq), (&copy, 1)] {
+        assert_eq!(
+            versions(&rig, path, seq).await,
+            [MARKER, "second", "third", "[deleted]"]
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_customer_deletes_a_file_and_its_split_copy_unless_one_is_held() {
+    let (rig, ann, sue) = (staffed_rig().await, customer("ann"), supervisor());
+    backdate(&rig, 0);
+    let (path, _) = assigned(&rig).await;
+    let uploaded = send(&rig, "POST", &format!("{path}/files?name=card.png"), &ann, &[], PNG).await;
+    assert_eq!(uploaded.status(), 201);
+    let seq = first_entry(&rig, &path, "file").await.unwrap()["seq"].as_u64().unwrap();
+    let copy = split(&rig, &path, seq).await;
+    let mut links = Vec::new();
+    for path in [&path, &copy] {
+        let entry = first_entry(&rig, path, "file").await.unwrap();
+        links.push(format!("/v1/files/{}/link", entry["content"]["file"].as_str().unwrap()));
+    }
+
+    let hold = format!("{copy}/hold");
+    rig.call("PUT", &hold, &sue, json!({"reason": "Case 114"})).await.ok();
+    assert_eq!(delete(&rig, &path, seq, &ann).await.problem(), (409, "not_recallable"));
+    for link in &links {
+        rig.get(link, &sue).await.ok();
+    }
+    let release = TestNode::request("DELETE", &hold, Some(&sue), None);
+    TestNode::send(&rig.public, release).await.ok();
+
+    delete(&rig, &path, seq, &ann).await.ok();
+    for (path, link) in [&path, &copy].into_iter().zip(&links) {
+        assert_eq!(rig.get(link, &sue).await.status, 404);
+        assert_eq!(first_entry(&rig, path, "file").await, None);
+    }
+    assert_eq!(versions(&rig, &path, seq).await, ["card.png", "[deleted]"]);
 }
 
 #[tokio::test]

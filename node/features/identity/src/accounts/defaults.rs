@@ -19,6 +19,8 @@ use serde_json::json;
 use super::service::{settings_of, workspace_name};
 
 const WIDGET_NAME: &str = "website";
+/// Lets a customer raise a second topic in a separate chat. Email, messaging and calls do not depend on this limit.
+const OPEN_CHATS_MAX: u16 = 3;
 
 /// Returns the settings of a new member whom `by` adds with `role`, or else with the workspace's default role.
 pub(crate) async fn new_member(
@@ -37,7 +39,8 @@ pub(crate) async fn new_member(
     Ok(settings)
 }
 
-/// Gives a workspace a time zone, a default queue that its owner serves, and a chat widget for the node's own test page.
+/// Gives a workspace a time zone, separate open chats, a default queue that its owner serves, and a chat widget for the
+/// node's own test page.
 ///
 /// A workspace that already has another queue was configured by the operator, and stays unchanged.
 pub(super) async fn create(
@@ -73,14 +76,19 @@ pub(super) async fn create(
         },
         Command::PutAgent { agent: owner, settings },
     ];
+    let mut routing = policy.routing.clone();
+    // A command that names the release may change only the days.
+    routing.zones_release.clear();
+    if routing.open_per_channel == 0 {
+        routing.open_per_channel = OPEN_CHATS_MAX;
+    }
     // A browser can report a zone that this server does not know, which must not prevent the setup.
     if let Some(zone) = time_zone.filter(|_| policy.routing.time_zone.is_empty())
         && let Ok(day_starts_ms) = day_starts(zone, now_ms())
     {
-        let mut settings = policy.routing.clone();
-        (settings.time_zone, settings.day_starts_ms) = (zone.to_owned(), day_starts_ms);
-        commands.push(Command::PutRouting { settings });
+        (routing.time_zone, routing.day_starts_ms) = (zone.to_owned(), day_starts_ms);
     }
+    commands.push(Command::PutRouting { settings: routing });
     if state.resource::<Widget>(tenant, WIDGET_NAME).await?.is_none() {
         let title = json!({"en": workspace_name(state, tenant)});
         let widget = json!({"origins": [&*state.public_url], "title": title, "articles": true});

@@ -247,7 +247,9 @@ async fn setup_gives_an_empty_workspace_a_queue_and_a_widget() {
     body["time_zone"] = json!("Asia/Tokyo");
     anonymous(&node, "/v1/invitations/accept", body).await.ok();
 
-    assert_eq!(read("policy").await["policy"]["routing"]["time_zone"], "Asia/Tokyo");
+    let policy = read("policy").await;
+    assert_eq!(policy["policy"]["routing"]["time_zone"], "Asia/Tokyo");
+    assert_eq!(policy["policy"]["routing"]["open_per_channel"], 3);
     let widget = read("resources/widget/website").await;
     assert_eq!(widget["resource"]["origins"], json!([PUBLIC_URL]));
     assert_eq!(widget["resource"]["title"]["en"], "Tea Shop");

@@ -1,13 +1,13 @@
 import { defineConfig } from "vite";
 import { emojiData } from "./scripts/emoji-plugin.ts";
 import { addLicense } from "./scripts/vite-plugins.ts";
-import { widgetScripts } from "./scripts/widget-plugin.ts";
+import { translationsWithoutKeys, widgetScripts } from "./scripts/widget-plugin.ts";
 
 export default defineConfig({
   root: "widget",
   // Chunks are resolved against the script that imports them, because the page belongs to another site.
   base: "./",
-  plugins: [widgetScripts(), emojiData(), addLicense("emojibase-data", "web/licenses.txt")],
+  plugins: [widgetScripts(), translationsWithoutKeys(), emojiData(), addLicense("emojibase-data", "web/licenses.txt")],
   resolve: { tsconfigPaths: true },
   build: {
     outDir: "../dist-widget",

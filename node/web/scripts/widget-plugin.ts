@@ -27,3 +27,18 @@ export function widgetScripts(): Plugin {
     },
   };
 }
+
+/** Leaves the keys out of each translation. The English catalog, which every visitor downloads, has them in the same order. */
+export function translationsWithoutKeys(): Plugin {
+  return {
+    name: "translations-without-keys",
+    enforce: "pre",
+    load: {
+      filter: { id: { include: /i18n\/locales\/[\w-]+\.json$/, exclude: /\/en\.json$/ } },
+      handler(id) {
+        this.addWatchFile(id);
+        return JSON.stringify(Object.values(JSON.parse(readFileSync(id, "utf8"))));
+      },
+    },
+  };
+}

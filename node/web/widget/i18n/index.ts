@@ -5,7 +5,8 @@ export type MessageKey = keyof typeof en;
 /** A file in `locales/`, whose name is its BCP 47 tag. Messages have `{placeholders}` but no plural forms. */
 export type Catalog = Record<MessageKey, string>;
 
-const loaders = import.meta.glob<Catalog>(["./locales/*.json", "!./locales/en.json"], { import: "default" });
+/** The build reduces each of these catalogs to its messages, in the order of the English keys. */
+const loaders = import.meta.glob<Catalog | string[]>(["./locales/*.json", "!./locales/en.json"], { import: "default" });
 const BUILT_IN = ["en", ...Object.keys(loaders).map((path) => path.slice("./locales/".length, -".json".length))];
 /** The languages that the operator has added or corrected. See `src/translations.rs`. */
 const added = (globalThis as { kaiwaTranslations?: { widget: string[] } }).kaiwaTranslations?.widget ?? [];
@@ -50,7 +51,10 @@ async function download(tag: string): Promise<Catalog> {
   const script = import.meta.url;
   const layers = await Promise.all([
     en,
-    loaders[`./locales/${matchLanguage(tag, BUILT_IN)}.json`]?.(),
+    loaders[`./locales/${matchLanguage(tag, BUILT_IN)}.json`]?.().then((messages) => {
+      const texts: string[] = Object.values(messages);
+      return Object.fromEntries(Object.keys(en).map((key, index) => [key, texts[index]]));
+    }),
     added.includes(tag) && fetch(new URL(`../translations/widget/${tag}.json`, script)).then((file) => file.json()),
   ]);
   return Object.fromEntries(

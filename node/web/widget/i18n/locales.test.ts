@@ -25,6 +25,10 @@ describe.each(Object.entries(catalogs))("%s", (_, catalog) => {
     expect(placeholders(catalog)).toStrictEqual(placeholders(en));
   });
 
+  test("has its keys in the English order, on which the build relies", () => {
+    expect(Object.keys(catalog)).toEqual(Object.keys(en));
+  });
+
   test("has no empty or English messages", () => {
     // A single word, such as "Chat", can be the same in two languages.
     const phrases: string[] = Object.values(en).filter((text) => /\w \w/.test(text));

@@ -326,7 +326,9 @@ pub(crate) async fn whole_conversation(nodes: Nodes) -> Nodes {
     chat.does("aiko", &pin, json!({"pinned": true})).await;
     let reminder = json!({"remind_at_ms": 1_000 * (unix_now_s() + 3_600), "of": note["seq"]});
     chat.does("aiko", "reminders", reminder).await;
-    chat.does("sue", "messages", text("we are glad to have you")).await;
+    let welcome = chat.does("sue", "messages", text("we are glad to have you")).await;
+    let reactions = format!("entries/{}/reactions", welcome["seq"]);
+    chat.does("ann", &reactions, json!({"emoji": "heart"})).await;
     chat.does("ann", "messages", text("my password is swordfish")).await;
     chat.redact("my password is swordfish").await;
     chat.compare("redacted").await;

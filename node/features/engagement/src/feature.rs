@@ -17,7 +17,7 @@ use utoipa_axum::router::OpenApiRouter;
 use crate::canned_responses::{self, attachments};
 use crate::integrations::Integrations;
 use crate::pins::{self, EntryPinned};
-use crate::reactions::{self, NoteReaction};
+use crate::reactions::{self, CustomerReaction, NoteReaction};
 use crate::redact::third_party;
 use crate::revisions::EntryRevised;
 use crate::split::{self, ConversationSplit};
@@ -66,6 +66,11 @@ impl Feature for EngagementFeature {
                 About::Conversation(Export::Included),
             ),
             StoredKind::new(Store::History, EntryPinned::KIND, About::Conversation(Export::Included)),
+            StoredKind::new(
+                Store::History,
+                CustomerReaction::KIND,
+                About::Conversation(Export::Included),
+            ),
             StoredKind::internal_records("transcripts.requests", requests),
             StoredKind::records(PERSONAL_RESPONSES.name(), About::Staff).kept_for(Retention::UNTIL_DELETED),
             StoredKind::records(attachments::FILES.name(), About::Staff)
@@ -81,6 +86,7 @@ impl Feature for EngagementFeature {
             HistoryType::entry::<ConversationSplit>(),
             HistoryType::entry::<TranscriptEmailed>(),
             HistoryType::entry::<NoteReaction>(),
+            HistoryType::entry::<CustomerReaction>(),
             HistoryType::entry::<EntryPinned>(),
         ]
     }

@@ -6,7 +6,7 @@
 //! - [`integrations`] and [`sidebar`] show customer data from external systems, such as a CRM.
 //! - `canned_responses` stores agents' personal canned responses, and the files of all canned responses.
 //! - [`export`] renders transcripts as JSON, plain text or vCon.
-//! - `reactions` lets staff react to notes, and `pins` lets them pin notes and messages.
+//! - `reactions` lets staff react to notes and customers to replies, and `pins` lets staff pin notes and messages.
 //! - [`redact`] removes sensitive text, and [`revisions`] lets authors edit and delete what they wrote.
 //!
 //! # Example

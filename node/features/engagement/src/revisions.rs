@@ -128,7 +128,7 @@ pub(crate) async fn current_version(
     found.ok_or_else(|| unknown_entry(seq))
 }
 
-fn unknown_entry(seq: Seq) -> Problem {
+pub(crate) fn unknown_entry(seq: Seq) -> Problem {
     Problem::not_found("unknown_entry", format!("the conversation has no entry {seq}"))
 }
 

@@ -28,6 +28,9 @@ test("a customer edits, quotes and deletes messages, and changes their name and 
   await chat.shows(/#\d+ · Open/, "#subtitle");
 
   await choose(".mine", "Edit message");
+  await page.keyboard.press("Escape");
+  await chat.input.press("ArrowUp");
+  await expect(page.locator("#edit-form textarea")).toHaveValue("Order 1024");
   await page.locator("#edit-form textarea").fill("Order 1042");
   await checkPage(page, "widget-edit");
   await page.locator("#edit-form textarea").press("Enter");
@@ -83,4 +86,23 @@ test("a customer views a picture, is told that a second chat continues the first
   await chat.start("Someone else");
   await chat.shows("Someone else", "#entries");
   await expect(chat.transcript).not.toContainText("chipped");
+});
+
+test("the agent sees a customer's reaction until it is taken back", async ({ chat, page, mia, open }) => {
+  async function react() {
+    await chat.transcript.locator(".theirs:has-text('today')").getByRole("button", { name: "Message options" }).click();
+    await page.getByRole("menuitem", { name: "Add reaction" }).click();
+    await page.getByRole("menuitemradio", { name: "👍" }).click();
+  }
+  await chat.start("When does it ship?");
+  const id = await mia.accept();
+  await mia.send(id, "It ships today.");
+  await react();
+  await expect(chat.transcript.locator(".reaction:visible")).toHaveText("👍");
+  await checkPage(page, "widget-reaction");
+  const inbox = await open(mia, `/conversations/${(await mia.conversation(id)).number}`);
+  const reaction = inbox.getByRole("img", { name: /reacted with 👍/ });
+  await expect(reaction).toBeVisible();
+  await react();
+  await expect(reaction).toHaveCount(0);
 });

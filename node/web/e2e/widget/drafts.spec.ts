@@ -57,7 +57,12 @@ test("a customer's typed text is never lost", async ({ cluster, workspace, sue, 
     await standalone.shows("Not sent");
     await expectDraft(standalone.input, "One more thing.");
     await checkPage(standalone.page, "standalone-message-rejected");
-    await standalone.page.locator("#again").click();
+    await workspace.load(OPEN);
+    await standalone.page.getByRole("button", { name: "Try again" }).click();
+    await standalone.shows(/One more thing\.\s+.*(Sent|Delivered)/, "#entries");
+    await expectDraft(standalone.input, "");
+    await standalone.input.fill("One more thing.");
+    await standalone.menu("New conversation");
     await expectDraft(standalone.firstMessage, "One more thing.");
   });
 

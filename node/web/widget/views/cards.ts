@@ -11,4 +11,4 @@ export {
   nameForm,
   ratingForm,
 } from "./forms";
-export { messageItems } from "./message-actions";
+export { editLastMessage, messageItems } from "./message-actions";

@@ -1,6 +1,6 @@
 import { ArrowUp } from "lucide";
 import type { Chat } from "../chat/chat";
-import { form, h, iconButton, memo } from "../dom";
+import { form, h, iconButton, isComposing, memo } from "../dom";
 import { t } from "../i18n";
 import type { Messenger } from "../messenger";
 import { parts, report } from "../parts";
@@ -29,12 +29,25 @@ function reportTyping(chat: Chat, conversation: string, input: HTMLElement): () 
   return stop;
 }
 
-/** The form that sends the draft's text and files to a conversation. */
-export function composerView(messenger: Messenger, chat: Chat, conversation: string, signal: AbortSignal): View {
+/** The form that sends the draft's text and files to a conversation. Arrow Up calls `editLast` while it has no text. */
+export function composerView(
+  messenger: Messenger,
+  chat: Chat,
+  conversation: string,
+  editLast: () => void,
+  signal: AbortSignal,
+): View {
   const { draft } = messenger;
   const text = draftInput(messenger, "text");
   const input = text.element;
   input.setAttribute("aria-label", t("start.message"));
+  input.addEventListener("keydown", (event) => {
+    const hasModifier = event.shiftKey || event.altKey || event.ctrlKey || event.metaKey;
+    if (event.key !== "ArrowUp" || input.value || hasModifier || isComposing(event)) return;
+    // The key would otherwise move the caret of the editor that gets the focus.
+    event.preventDefault();
+    editLast();
+  });
   const stopTyping = reportTyping(chat, conversation, input);
   const files = attachmentsView(messenger, signal);
   const tools = h("div", { className: "tools" });

@@ -207,7 +207,7 @@ export function conversationScreen(messenger: Messenger, chat: Chat, id: string,
   const footer = footerView(messenger, chat, id);
   const actions: Actions = (entry, shown) => cards?.messageItems(messenger, chat, entry, shown, ask) ?? [];
   const transcript = transcriptView(messenger, chat, id, footer.element, actions, signal);
-  const composer = composerView(messenger, chat, id, signal);
+  const composer = composerView(messenger, chat, id, () => cards?.editLastMessage(chat, ask), signal);
   const human = chip("person", UserRound, t("chat.human"), () => chat.act("request_human"));
   const rejoin = chip("rejoin", Clock, t("chat.rejoin"), () => chat.act("unsnooze"));
   const callback = chip("request-callback", Phone, t("callback.request"), () =>

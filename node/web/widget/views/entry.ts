@@ -1,9 +1,11 @@
 import type { EntryContent, Schemas, TranscriptEntry } from "@kaiwa/sdk";
 import { Ellipsis, FileText } from "lucide";
+import { REACTION_SYMBOLS } from "../../sdk/reactions";
 import { parseRich } from "../../sdk/rich";
 import type { Player } from "../audio/player";
 import type { Chat } from "../chat/chat";
 import { isDeleted } from "../chat/deleted";
+import { reactionsIn } from "../chat/reactions";
 import { h, icon, setText } from "../dom";
 import { formatMoment, formatSize, formatTime, messageText } from "../format";
 import { t } from "../i18n";
@@ -155,12 +157,14 @@ export function entryView(
   const body: View =
     content.kind === "file" ? fileView(messenger, chat, content) : { element: deleted || bubble(content.body) };
   const meta = h("small", { className: "meta", "aria-live": "off" });
+  const reaction = h("span", { className: "reaction", hidden: true });
   const author = content.author.role === "customer" ? undefined : authorView(messenger);
   element.classList.add(author ? "theirs" : "mine");
   element.append(
     author?.byline ?? h("span", { className: "sr-only" }, t("author.you")),
     author?.avatar ?? "",
     body.element,
+    author ? reaction : "",
     meta,
   );
 
@@ -188,6 +192,9 @@ export function entryView(
     element,
     update() {
       body.update?.();
+      const emoji = reactionsIn(chat.entries(conversation)).get(seq);
+      reaction.hidden = !emoji;
+      setText(reaction, emoji && REACTION_SYMBOLS[emoji]);
       if (author) author.show(chat.authors.of(content.author));
       else setText(meta, `${stamp} · ${t(`message.${chat.progressOf(conversation, seq)}`)}`);
     },

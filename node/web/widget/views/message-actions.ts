@@ -1,8 +1,11 @@
 import type { TranscriptEntry } from "@kaiwa/sdk";
-import { Copy, Pencil, TextQuote, Trash } from "lucide";
+import { Copy, Pencil, SmilePlus, TextQuote, Trash } from "lucide";
+import { REACTION_SYMBOLS, type Reaction } from "../../sdk/reactions";
+import { parseRich } from "../../sdk/rich";
 import type { Chat } from "../chat/chat";
+import { reactionsIn } from "../chat/reactions";
 import { h, isComposing } from "../dom";
-import { t } from "../i18n";
+import { errorText, t } from "../i18n";
 import type { Messenger } from "../messenger";
 import { confirmForm, dismissible, requestForm } from "./forms";
 import type { MenuItem } from "./menu";
@@ -10,6 +13,7 @@ import type { MenuItem } from "./menu";
 /** How long the server lets a customer change a message. */
 const REVISION_WINDOW_MS = 15 * 60_000;
 const QUOTE_LENGTH_MAX = 200;
+const REACTIONS: Reaction[] = ["thumbs_up", "thumbs_down", "heart", "laugh", "thanks"];
 
 /** Shows a form above the composer, until it calls `close`. */
 export type Ask = (create: (chat: Chat, conversation: string, close: () => void) => HTMLElement) => void;
@@ -26,6 +30,24 @@ function editForm(text: string, save: (text: string) => Promise<unknown>, close:
   return dismissible(element, t("common.save"), close);
 }
 
+const pathOf = ({ conversation, seq }: TranscriptEntry) => `/v1/conversations/${conversation}/entries/${seq}`;
+const isRecent = (chat: Chat, { at_ms }: TranscriptEntry) => chat.connection.now() - at_ms < REVISION_WINDOW_MS;
+
+function editorOf(entry: TranscriptEntry, text: string): Parameters<Ask>[0] {
+  return (chat, _conversation, close) =>
+    editForm(text, (edited) => chat.http.json("PATCH", pathOf(entry), { body: { text: edited } }), close);
+}
+
+/** Opens the editor for the customer's last message, if that is text that they can still change. */
+export function editLastMessage(chat: Chat, ask: Ask): void {
+  const entry = chat
+    .entries()
+    .findLast(({ content }) => content.kind === "message" && content.author.role === "customer");
+  if (entry?.content.kind !== "message" || !isRecent(chat, entry)) return;
+  const { body } = entry.content;
+  if (!parseRich(body) && !["[deleted]", "[redacted]"].includes(body.text)) ask(editorOf(entry, body.text));
+}
+
 /** Returns the start of a message as one quoted line. */
 function quoteOf(text: string): string {
   const characters = [...text.replace(/\s+/g, " ").trim()];
@@ -36,16 +58,15 @@ function quoteOf(text: string): string {
 export function messageItems(
   messenger: Messenger,
   chat: Chat,
-  { content, conversation, seq, at_ms }: TranscriptEntry,
+  entry: TranscriptEntry,
   shown: string,
   ask: Ask,
 ): (MenuItem | false)[] {
   const { draft } = messenger;
+  const { content, conversation, seq } = entry;
   const isMine = "author" in content && content.author.role === "customer";
-  const path = `/v1/conversations/${conversation}/entries/${seq}`;
-  const revise: Ask = (create) =>
-    chat.connection.now() - at_ms < REVISION_WINDOW_MS ? ask(create) : chat.notify(t("error.not_recallable"));
-  const save = (text: string) => chat.http.json("PATCH", path, { body: { text } });
+  const path = pathOf(entry);
+  const revise: Ask = (create) => (isRecent(chat, entry) ? ask(create) : chat.notify(t("error.not_recallable")));
   const remove = () => chat.http.json("DELETE", path);
   function quote() {
     draft.update({ text: quoteOf(content.kind === "file" ? content.name : shown) + draft.text });
@@ -60,7 +81,17 @@ export function messageItems(
       chat.notify(t("error.generic"));
     }
   }
+  /** Choosing the current reaction takes it back. */
+  function reactionItem(emoji: Reaction): MenuItem {
+    const isChecked = reactionsIn(chat.entries(conversation)).get(seq) === emoji;
+    const run = () =>
+      chat.http
+        .json("POST", `${path}/reactions`, { emoji, removed: isChecked })
+        .catch((error) => chat.notify(errorText(error)));
+    return { id: `react-${emoji}`, label: REACTION_SYMBOLS[emoji], isChecked, run };
+  }
   return [
+    !isMine && { id: "react", icon: SmilePlus, label: t("message.react"), items: () => REACTIONS.map(reactionItem) },
     { id: "quote", icon: TextQuote, label: t("message.quote"), run: quote },
     content.kind === "message" && { id: "copy", icon: Copy, label: t("message.copy"), run: copy },
     isMine &&
@@ -68,7 +99,7 @@ export function messageItems(
         id: "edit",
         icon: Pencil,
         label: t("message.edit"),
-        run: () => revise((_chat, _conversation, close) => editForm(content.body.text, save, close)),
+        run: () => revise(editorOf(entry, content.body.text)),
       },
     isMine && {
       id: "delete",

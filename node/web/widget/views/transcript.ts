@@ -1,4 +1,4 @@
-import { readStored, type Schemas, type TranscriptEntry, writeStored } from "@kaiwa/sdk";
+import { type ApiError, readStored, type Schemas, type TranscriptEntry, writeStored } from "@kaiwa/sdk";
 import { ArrowDown } from "lucide";
 import type { Chat } from "../chat/chat";
 import { h, iconButton, setChildren, setText } from "../dom";
@@ -17,16 +17,26 @@ const NEAR_TOP_PX = 200;
 /** Messages of one sender within this time share a name and a timestamp. */
 const GROUP_MS = 300_000;
 
-type Unsent = { id: string; body: Schemas["Text"]; error?: unknown };
+type Unsent = { id: string; body: Schemas["Text"]; error?: ApiError };
 
 const senderOf = ({ content }: TranscriptEntry) => "author" in content && JSON.stringify(content.author);
 const isGroup = (first?: TranscriptEntry, second?: TranscriptEntry) =>
   Boolean(first && second && senderOf(first) === senderOf(second) && second.at_ms - first.at_ms < GROUP_MS);
 
-function unsentView({ body, error }: Unsent): View {
+function unsentView(messenger: Messenger, chat: Chat, { body, error }: Unsent): View {
   const status = error ? t("message.failed", { reason: errorText(error) }) : t("message.sending");
   const meta = h("small", { className: "meta" }, status);
-  return { element: h("li", { className: `entry mine ${error ? "failed" : "pending"}` }, bubble(body), meta) };
+  function resend() {
+    // The refusal has returned the text to the draft.
+    const { draft } = messenger;
+    const [lines, own] = [`\n${draft.text}\n`, `\n${body.text}\n`];
+    draft.update({ text: lines.replace(own, "\n").trim() });
+    void chat.send(body);
+    messenger.focus();
+  }
+  const retry =
+    error && error.code !== "too_large" && h("button", { className: "chip", onclick: resend }, t("common.retry"));
+  return { element: h("li", { className: `entry mine ${error ? "failed" : "pending"}` }, bubble(body), meta, retry) };
 }
 
 function typingView(messenger: Messenger, chat: Chat) {
@@ -81,7 +91,11 @@ export function transcriptView(
     ({ seq }) => seq,
     ({ at_ms }) => ({ element: h("li", { className: "day" }, formatDay(at_ms)) }),
   );
-  const unsent = keyedViews<Unsent>(signal, (item) => (item.error ? item : item.id), unsentView);
+  const unsent = keyedViews<Unsent>(
+    signal,
+    (item) => (item.error ? item : item.id),
+    (item) => unsentView(messenger, chat, item),
+  );
   /** The index of the first rendered entry. */
   let from: number | undefined;
   let previous = { entries: 0, sending: 0, isOpen: false };

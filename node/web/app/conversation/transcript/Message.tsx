@@ -261,7 +261,7 @@ export function Message({ row, author, tone, customer, channel, receipt, isEmail
       }
       footer={
         <>
-          {(row.reactions || isDelayed(row)) && (
+          {(row.reactions || row.customerReaction || isDelayed(row)) && (
             <ErrorBoundary fallback={null}>
               <Suspense>
                 <ChatFooter row={row} customer={customer} />

@@ -6,6 +6,7 @@ import { api, unwrap, useCan, useConversation, useNames, useSession } from "@/da
 import { MARKDOWN } from "@/data/body";
 import { t } from "@/i18n";
 import { Button, IconButton, Menu, MenuItem, MenuTrigger, Tooltip } from "@/ui";
+import { REACTION_SYMBOLS, type Reaction } from "../../../sdk/reactions";
 import { accessTo } from "../access";
 import { attempt } from "../operations";
 import { MessageEditorSlot } from "./editing";
@@ -13,9 +14,7 @@ import styles from "./Message.module.css";
 import { addToReply } from "./quote";
 import type { Row } from "./types";
 
-const SYMBOLS = { thumbs_up: "👍", check: "✅", eyes: "👀", thanks: "🙏", heart: "❤️", laugh: "😄", party: "🎉" };
-type Emoji = keyof typeof SYMBOLS;
-const EMOJI = Object.keys(SYMBOLS) as Emoji[];
+const EMOJI = Object.keys(REACTION_SYMBOLS) as Reaction[];
 
 /** Returns the Markdown that a note sets off as a quotation. */
 function quotedIn({ text, media_type }: Schemas["Text"]): string {
@@ -31,9 +30,9 @@ export function NoteActions({ row: { entry, noteReactions = [] }, body }: { row:
   const current = useConversation(conversation).data;
   const hasComposer = Boolean(use(MessageEditorSlot)) && !current?.merged_into;
   const canReact = useCan("conversations:handle") && hasComposer && current && accessTo(current, session).canNote;
-  const membersOf = (emoji: Emoji) => noteReactions.filter((one) => one.emoji === emoji).map(({ agent }) => agent);
-  const isMine = (emoji: Emoji) => membersOf(emoji).some((agent) => agent === session.agent);
-  function toggle(emoji: Emoji) {
+  const membersOf = (emoji: Reaction) => noteReactions.filter((one) => one.emoji === emoji).map(({ agent }) => agent);
+  const isMine = (emoji: Reaction) => membersOf(emoji).some((agent) => agent === session.agent);
+  function toggle(emoji: Reaction) {
     const request = { params: { path: { conversation, seq } }, body: { emoji, removed: isMine(emoji) } };
     return attempt(() => unwrap(api.POST("/v1/conversations/{conversation}/entries/{seq}/reactions", request)));
   }
@@ -60,7 +59,7 @@ export function NoteActions({ row: { entry, noteReactions = [] }, body }: { row:
         return (
           <Tooltip key={emoji} content={label}>
             <Button size="sm" aria-label={label} aria-pressed={isMine(emoji)} onPress={() => canReact && toggle(emoji)}>
-              {`${SYMBOLS[emoji]} ${members.length}`}
+              {`${REACTION_SYMBOLS[emoji]} ${members.length}`}
             </Button>
           </Tooltip>
         );
@@ -70,7 +69,11 @@ export function NoteActions({ row: { entry, noteReactions = [] }, body }: { row:
           <IconButton icon={SmilePlus} size="sm" className="no-print" label={t("conversation.react.add")} />
           <Menu>
             {EMOJI.map((emoji) => (
-              <MenuItem key={emoji} leading={<span aria-hidden>{SYMBOLS[emoji]}</span>} onAction={() => toggle(emoji)}>
+              <MenuItem
+                key={emoji}
+                leading={<span aria-hidden>{REACTION_SYMBOLS[emoji]}</span>}
+                onAction={() => toggle(emoji)}
+              >
                 {t(`conversation.react.${emoji}`)}
               </MenuItem>
             ))}

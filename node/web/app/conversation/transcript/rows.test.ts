@@ -165,3 +165,12 @@ test("a reminder is pending for its agent until its time or its cancellation", (
   const all = rows(set("mia", 9), set("mia", 1), set("ken", 7), set("mia", 8), set("mia", 8, true), set("mia", 6));
   expect(pendingReminders(all, "mia", 5).map(({ remind_at_ms }) => remind_at_ms)).toEqual([6, 9]);
 });
+
+test("a reply keeps the customer's latest reaction until it is taken back", () => {
+  const react = (of: number, emoji: "heart" | "laugh", removed = false): [number, Content] => [
+    1,
+    { kind: "customer_reaction", of, emoji, removed },
+  ];
+  const changes = [react(1, "heart"), react(2, "heart"), react(1, "laugh"), react(2, "heart", true)];
+  expect(rows([0, reply], [0, reply], ...changes).map((row) => row.customerReaction)).toEqual(["laugh", undefined]);
+});

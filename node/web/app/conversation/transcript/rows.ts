@@ -151,6 +151,8 @@ export function buildRows(entries: readonly TranscriptEntry[]): Row[] {
     } else if (content.kind === "scheduled_reply") {
       // Any other status shows as the reply itself.
       if (content.status === "canceled") addRow(entry);
+    } else if (content.kind === "customer_reaction") {
+      if (target) target.customerReaction = content.removed ? undefined : content.emoji;
     } else if (content.kind === "note_reaction") {
       if (!target) return;
       const others = (target.noteReactions ?? []).filter(

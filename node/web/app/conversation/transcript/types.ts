@@ -31,6 +31,8 @@ export interface Row {
   revision?: TranscriptEntry;
   /** Every change of a reaction, oldest first. */
   reactions?: ChannelEvent[];
+  /** The reaction of a web chat's customer. */
+  customerReaction?: NoteReaction["emoji"];
   /** The current reactions of staff to a note. */
   noteReactions?: NoteReaction[];
   /** Whether staff have pinned the message to the top. */

@@ -1,5 +1,6 @@
 import type { EntryContent, Schemas, TranscriptEntry } from "@kaiwa/sdk";
 import { parseBody } from "@/data/body";
+import { REACTION_SYMBOLS } from "../../../../sdk/reactions";
 import type { ChannelEvent, Row } from "../types";
 
 type ChatMessage = Schemas["ChatMessage"];
@@ -90,8 +91,9 @@ export function excerptOf(row: Row): string {
 }
 
 /** Returns the current reactions to a message, each with the group members who chose it. */
-export function reactionsOf({ reactions = [] }: Row): { emoji: string; members: string[] }[] {
+export function reactionsOf({ reactions = [], customerReaction }: Row): { emoji: string; members: string[] }[] {
   const latest = new Map(reactions.map(({ member, action }) => [member ?? "", "emoji" in action && action.emoji]));
+  if (customerReaction) latest.set("", REACTION_SYMBOLS[customerReaction]);
   const byEmoji = new Map<string, string[]>();
   for (const [member, emoji] of latest) if (emoji) byEmoji.set(emoji, [...(byEmoji.get(emoji) ?? []), member]);
   return [...byEmoji].map(([emoji, members]) => ({ emoji, members }));

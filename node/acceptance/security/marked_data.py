@@ -358,6 +358,8 @@ class Person(Writer):
         form = urlencode({"reason": f"{name} {self.text('reason why an article did not help')}"}).encode()
         sent = call("POST", page, None, form, {"Content-Type": "application/x-www-form-urlencoded"})
         require(sent.status < 400, sent)
+        reason = f"{name} {self.new('POST /v1/articles/reasons reason')}"
+        self.write("POST /v1/articles/reasons", self.token, {"article": "returns", "reason": reason})
 
     def enter(self, conversation):
         """Makes later requests refer to this conversation."""

@@ -15,18 +15,26 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 
-use crate::catalog::{self, best_language, translate, unknown_article};
+use crate::catalog::{self, Published, best_language, translate, unknown_article};
 use crate::site::Site;
 use crate::{markdown, views};
 
 /// Leaves room for a greeting within the size limit of a message.
 const MESSAGE_MAX_BYTES: usize = 24_000;
 const FEATURED_MAX: usize = 4;
+/// Bounds the response that an anonymous visitor can request.
+const CATEGORY_ARTICLES_MAX: usize = 100;
+/// The headers of a list of articles, whose URL is the same for every tenant.
+const LIST_HEADERS: [(header::HeaderName, &str); 2] = [
+    (header::CACHE_CONTROL, "private, max-age=300"),
+    (header::VARY, "authorization, cookie"),
+];
 
 pub(crate) fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(get))
         .routes(routes!(list_featured_articles))
+        .routes(routes!(list_article_categories))
 }
 
 #[derive(Debug, Deserialize, IntoParams)]
@@ -119,6 +127,16 @@ struct FeaturedArticle {
     title: String,
 }
 
+impl FeaturedArticle {
+    fn new(published: &Published, language: &str) -> Self {
+        Self {
+            name: published.name.clone(),
+            language: language.to_owned(),
+            title: translate(&published.article.title, language).to_owned(),
+        }
+    }
+}
+
 /// Lists a few public articles to show before a search.
 ///
 /// They are the first articles of the help center's categories. Those with the lowest `position` come first. A client may
@@ -146,17 +164,66 @@ async fn list_featured_articles(
     }
     first.sort_by_key(|(rank, published)| (*rank, published.article.position.unwrap_or(u32::MAX)));
     let articles = (first.iter().take(FEATURED_MAX))
-        .map(|(_, published)| FeaturedArticle {
-            name: published.name.clone(),
-            language: language.to_owned(),
-            title: translate(&published.article.title, language).to_owned(),
-        })
+        .map(|(_, published)| FeaturedArticle::new(published, language))
         .collect();
     let url = Site::current(&state, identity.tenant).await?.home_url(language);
-    // The URL is the same for every tenant.
-    let headers = [
-        (header::CACHE_CONTROL, "private, max-age=300"),
-        (header::VARY, "authorization, cookie"),
-    ];
-    Ok((headers, Json(FeaturedArticles { articles, url })))
+    Ok((LIST_HEADERS, Json(FeaturedArticles { articles, url })))
+}
+
+/// The public articles, by category.
+#[derive(Debug, Serialize, ToSchema)]
+struct ArticleSections {
+    /// The categories that have public articles, in display order. The articles without a category come last.
+    categories: Vec<ArticleSection>,
+}
+
+/// A category and its public articles.
+#[derive(Debug, Serialize, ToSchema)]
+struct ArticleSection {
+    /// The category's title, as plain text.
+    title: String,
+    /// The first 100 articles, in display order.
+    articles: Vec<FeaturedArticle>,
+}
+
+/// Lists the categories and their public articles.
+///
+/// The help center need not be published. A client may cache the list for five minutes.
+///
+/// # Errors
+/// Returns 401 if the request has no valid credential.
+#[utoipa::path(
+    get, path = "/v1/articles/categories", tag = "knowledge", params(ArticleContentParams),
+    responses((status = 200, body = ArticleSections)),
+    extensions(("x-permission" = json!("authenticated")), ("x-audit" = json!("none")))
+)]
+async fn list_article_categories(
+    State(state): State<AppState>,
+    Caller(identity): Caller,
+    QueryParams(params): QueryParams<ArticleContentParams>,
+) -> Result<impl IntoResponse, Problem> {
+    abuse::charge(Budget::Searches)?;
+    let site = Site::current(&state, identity.tenant).await?;
+    let catalog = catalog::current(&state, identity.tenant).await?;
+    let language = best_language(&catalog.contents, params.language.as_deref().unwrap_or_default());
+    let mut categories = Vec::new();
+    if let Some(sections) = catalog.contents.get(language) {
+        let rest = match sections.len() {
+            1 => i18n::text(language, "help.all_articles"),
+            _ => i18n::text(language, "help.more_articles"),
+        };
+        let named = site.categories.iter();
+        let named = named.map(|(name, category)| (Some(name.clone()), translate(&category.title, language)));
+        for (name, title) in named.chain([(None, rest.as_str())]) {
+            let Some(section) = sections.get(&name) else { continue };
+            let first = section.iter().take(CATEGORY_ARTICLES_MAX);
+            categories.push(ArticleSection {
+                title: title.to_owned(),
+                articles: first
+                    .map(|published| FeaturedArticle::new(published, language))
+                    .collect(),
+            });
+        }
+    }
+    Ok((LIST_HEADERS, Json(ArticleSections { categories })))
 }

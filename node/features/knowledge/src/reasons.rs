@@ -111,7 +111,7 @@ pub(crate) fn expire(state: &AppState, tenant: TenantId, cutoff_ms: Millis) -> B
     })
 }
 
-/// Lists the reasons that readers of the help center gave why an article did not help.
+/// Lists the reasons that readers gave why an article did not help.
 ///
 /// The list is empty if the article does not exist.
 ///

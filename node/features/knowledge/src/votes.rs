@@ -11,6 +11,7 @@ use engine::service::receipt::Empty;
 use engine::service::records::Collection;
 use engine::{AppState, Reply, routes};
 use policy::resources::Article;
+use protocol::access::Identity;
 use routing::ids::TenantId;
 use runtime::budgets::Budget;
 use runtime::error::EngineError;
@@ -21,6 +22,7 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::catalog::unknown_article;
+use crate::reasons;
 
 /// The votes by article name.
 pub(crate) const VOTES: Collection<ArticleVotes> = Collection::new("knowledge.votes");
@@ -29,7 +31,9 @@ static COUNTING: KeyedMutex<(TenantId, String)> = KeyedMutex::new();
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
 pub(crate) fn routes() -> OpenApiRouter<AppState> {
-    OpenApiRouter::new().routes(routes!(create))
+    OpenApiRouter::new()
+        .routes(routes!(create))
+        .routes(routes!(create_reason))
 }
 
 pub(crate) fn admin_routes() -> OpenApiRouter<AppState> {
@@ -93,12 +97,52 @@ async fn create(
     Caller(identity): Caller,
     JsonBody(ArticleVote { article, helpful }): JsonBody<ArticleVote>,
 ) -> Reply<Empty> {
-    abuse::charge(Budget::Feedback)?;
-    let found: Option<Article> = state.resource(identity.tenant, &article).await?;
-    if found.is_none_or(|found| found.internal && identity.customer().is_some()) {
-        return Err(unknown_article(&article));
-    }
+    admit_feedback(&state, &identity, &article).await?;
     vote(&state, identity.tenant, &article, helpful).await?;
+    Ok(Json(Empty {}))
+}
+
+/// Charges a visitor for feedback on the article `name`, and checks that the caller can read it.
+async fn admit_feedback(state: &AppState, identity: &Identity, name: &str) -> Result<(), Problem> {
+    abuse::charge(Budget::Feedback)?;
+    let found: Option<Article> = state.resource(identity.tenant, name).await?;
+    if found.is_none_or(|found| found.internal && identity.customer().is_some()) {
+        return Err(unknown_article(name));
+    }
+    Ok(())
+}
+
+/// A reader's reason why a knowledge base article did not help.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct ArticleReasonRequest {
+    /// The name of the knowledge base article.
+    #[schema(min_length = 1, max_length = 64)]
+    article: String,
+    /// What was missing or unclear.
+    #[schema(max_length = 500)]
+    reason: String,
+}
+
+/// Records why a knowledge base article did not help.
+///
+/// The reason is redacted, and stored without its author. It does not count as a vote.
+///
+/// # Errors
+/// Returns 404 `unknown_article` if the article does not exist, or if a customer names an internal article. Returns 400
+/// `bad_parameter` if the reason is too long, or before log version 2.
+#[utoipa::path(
+    post, path = "/v1/articles/reasons", tag = "knowledge", request_body = ArticleReasonRequest,
+    responses((status = 200, body = Empty)),
+    extensions(("x-permission" = json!("authenticated")), ("x-audit" = json!("none")))
+)]
+async fn create_reason(
+    State(state): State<AppState>,
+    Caller(identity): Caller,
+    JsonBody(ArticleReasonRequest { article, reason }): JsonBody<ArticleReasonRequest>,
+) -> Reply<Empty> {
+    admit_feedback(&state, &identity, &article).await?;
+    Box::pin(reasons::add(&state, identity.tenant, &article, &reason)).await?;
     Ok(Json(Empty {}))
 }
 

@@ -40,6 +40,10 @@ test("the home screen leads with search and conversations, and keeps the form fo
     route.continue({ postData: route.request().postData()?.replace("report_failure", "future_field") }),
   );
   await page.getByRole("button", { name: "No", exact: true }).click();
+  await page.getByLabel("What was missing or unclear?").fill("It does not name the fee.");
+  await checkPage(page, "home-reason");
+  await page.locator("#articles").getByRole("button", { name: "Send", exact: true }).click();
+  await chat.shows("Thank you for your feedback.", "#articles");
   await page.getByRole("button", { name: "Chat with us" }).click();
   await expect(chat.firstMessage).toBeFocused();
   await page.getByRole("button", { name: "Back" }).click();
@@ -71,6 +75,20 @@ test("the home screen leads with search and conversations, and keeps the form fo
   expect(await top("#articles")).toBeLessThan(await top("#history"));
   expect(await top("#history")).toBeLessThan(await top("#contact"));
   await checkPage(page, "home-history");
+});
+
+test("a customer browses the categories without a published help center", async ({ workspace, page, serve }) => {
+  await workspace.load(`
+    article_category = [{ name = "tea", title = { en = "Brewing" } }]
+    article = [{ name = "sencha", category = "tea", title = { en = "Sencha" }, text = { en = "Steep it for a minute." } }]`);
+  const chat = await CustomerChat.visit(page, await serve(() => shopPage(workspace)));
+  await chat.launcher.click();
+  await page.getByRole("button", { name: "Browse all articles" }).click();
+  await expect(page.locator("#articles summary")).toHaveText(["Brewing", "More articles"]);
+  await page.keyboard.press("Enter");
+  await page.locator("#articles summary", { hasText: "Sencha" }).click();
+  await chat.shows("Steep it for a minute.", "#articles");
+  await checkPage(page, "home-categories");
 });
 
 test("the home screen shows the agents who have a public profile, unless the widget hides them", async ({

@@ -7,6 +7,7 @@ import { link } from "../links";
 import type { Messenger } from "../messenger";
 import { report } from "../parts";
 import css from "../styles/articles.css?inline";
+import { requestForm } from "./forms";
 
 type Article = Schemas["FeaturedArticle"];
 
@@ -15,6 +16,7 @@ const DEBOUNCE_MS = 400;
 const GREETING_LENGTH_MAX = 5;
 /** A longer question is left out rather than cut, because redaction would miss half a card number. */
 const QUESTION_LENGTH_MAX = 300;
+const REASON_LENGTH_MAX = 500;
 
 /** Searches for `text`. With `reportsFailure`, a search that finds nothing counts in the report of failed searches. */
 async function findArticles(http: RestClient, text: string, reportsFailure: boolean): Promise<{ articles: Article[] }> {
@@ -27,6 +29,28 @@ async function findArticles(http: RestClient, text: string, reportsFailure: bool
     throw error;
   }
 }
+
+/** Asks why the article `name` did not help. */
+function reasonForm(messenger: Messenger, name: string): HTMLElement {
+  const input = h("textarea", { rows: 2, required: true, maxLength: REASON_LENGTH_MAX, dir: "auto" });
+  async function submit() {
+    await messenger.chat?.http.json("POST", "/v1/articles/reasons", { article: name, reason: input.value });
+    const thanks = h("p", { tabIndex: -1 }, t("articles.thanks"));
+    element.replaceChildren(thanks);
+    thanks.focus();
+  }
+  const element: HTMLElement = requestForm(
+    `reason-${encodeURIComponent(name)}`,
+    input,
+    submit,
+    h("label", { className: "field" }, t("articles.reason"), input),
+    h("button", { className: "button" }, t("common.send")),
+  );
+  return element;
+}
+
+const disclosure = (title: string, lang: string | undefined, ontoggle: () => unknown, ...content: HTMLElement[]) =>
+  h("details", { ontoggle }, h("summary", { lang }, h("span", {}, title), icon(ChevronDown)), ...content);
 
 /** Lists and searches help articles. Below the form that starts a chat, it suggests some for the draft. */
 export function articlesView(messenger: Messenger, signal: AbortSignal) {
@@ -47,7 +71,7 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
     const path = `/v1/articles/featured?language=${language}`;
     const result = await http.json<Schemas["FeaturedArticles"]>("GET", path).catch(report);
     isEmpty = result?.articles.length === 0;
-    all = result?.url ? h("p", {}, link(result.url, t("articles.all"))) : undefined;
+    site = result?.url ? h("p", {}, link(result.url, t("articles.open"))) : undefined;
     messenger.update();
     return result;
   });
@@ -59,7 +83,39 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
   let timer: number | undefined;
   /** Whether the workspace has no public article, so that there is nothing to search. */
   let isEmpty = false;
-  let all: HTMLElement | undefined;
+  /** The link to the help center, if that is published. */
+  let site: HTMLElement | undefined;
+  /** The categories, once the customer has asked for them. They replace the featured articles. */
+  let sections: Schemas["ArticleSection"][] | undefined;
+  const all = h("p", {}, h("button", { className: "chip", onclick: browseAll }, t("articles.all")));
+
+  async function browseAll() {
+    try {
+      const path = `/v1/articles/categories?language=${language}`;
+      sections = (await messenger.chat?.http.json<Schemas["ArticleSections"]>("GET", path))?.categories;
+    } catch (error) {
+      return messenger.notify(errorText(error));
+    }
+    field.value = "";
+    // The search that the empty field schedules would draw the categories again, and drop the focus.
+    update();
+    clearTimeout(timer);
+    await search(question());
+    results.querySelector("summary")?.focus();
+  }
+
+  function elementOf(article: Article): HTMLElement {
+    const known = rendered.get(article.name) ?? render(article);
+    rendered.set(article.name, known);
+    return known;
+  }
+
+  function renderSection({ title, articles }: Schemas["ArticleSection"]) {
+    const list = h("div");
+    const section = disclosure(title, articles[0]?.language, () => setChildren(list, ...articles.map(elementOf)), list);
+    section.open = sections?.length === 1;
+    return section;
+  }
 
   function render({ name, title, language: lang }: Article) {
     const voteButton = (helpful: boolean) => {
@@ -68,8 +124,10 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
         if (helpful) unanswered.clear();
         else if (question()) unanswered.add(question());
         vote.replaceChildren(t(helpful ? "articles.helpful" : "articles.unhelpful"));
-        if (!helpful)
+        if (!helpful) {
           vote.append(h("button", { className: "chip", onclick: () => messenger.goHome(true) }, t("articles.chat")));
+          vote.after(reasonForm(messenger, name));
+        }
         vote.focus();
       };
       return h("button", { className: "chip", onclick }, t(helpful ? "common.yes" : "common.no"));
@@ -96,19 +154,17 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
         body.replaceChildren(errorText(error));
       }
     }
-    return h(
-      "details",
-      { ontoggle: load },
-      h("summary", { lang }, h("span", {}, title), icon(ChevronDown)),
-      body,
-      vote,
-    );
+    return disclosure(title, lang, load, body, vote);
   }
 
   async function search(text: string) {
     const http = signal.aborted ? undefined : messenger.chat?.http;
     if (http) await featured(http);
     if (isEmpty) return;
+    if (sections && !text) {
+      if (!question()) setChildren(results, browse, ...sections.map(renderSection), site);
+      return update();
+    }
     let notice = t("articles.none");
     const request = http && (text ? findArticles(http, text, text === field.value.trim()) : featured(http));
     const result = await request?.catch((error) => {
@@ -118,14 +174,13 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
     if (text !== question()) return;
     const articles = result?.articles ?? [];
     if (result && !articles.length && text.length > GREETING_LENGTH_MAX) unanswered.add(text);
-    for (const article of articles) if (!rendered.has(article.name)) rendered.set(article.name, render(article));
     const isUnmatched = !articles.length && Boolean(http && field.value.trim());
     setChildren(
       results,
       articles.length > 0 && (text ? heading : browse),
       isUnmatched && h("p", { className: "muted" }, notice),
-      ...articles.map(({ name }) => rendered.get(name)),
-      all,
+      ...articles.map(elementOf),
+      http && all,
     );
     update();
   }
@@ -137,6 +192,7 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
 
   function update(): void {
     label.hidden = Boolean(messenger.isWriting);
+    all.hidden = label.hidden;
     element.hidden = label.hidden && !heading.parentNode;
     searchSoon(question(), messenger.chat);
   }

@@ -303,3 +303,35 @@ async fn only_an_editor_previews_a_draft_even_while_the_site_is_offline() {
     assert!(page.text.contains("noindex") && page.text.contains(r#"value="yes" disabled"#));
     assert_eq!(page.header("cache-control"), Some("private, no-store"));
 }
+
+#[tokio::test]
+async fn a_customer_browses_and_comments_on_only_public_articles() {
+    let (node, ann) = (node().await, testing::customer("ann"));
+    for (name, position) in [("billing", 2), ("orders", 1), ("secrets", 3)] {
+        let category = json!({ "title": { "en": name.to_uppercase() }, "position": position });
+        put(&node, "article_category", name, category).await;
+    }
+    for (name, category) in [("invoices", "billing"), ("returns", "orders"), ("secret", "secrets")] {
+        let mut body = article(name, "Text");
+        body["category"] = category.into();
+        body["internal"] = (name == "secret").into();
+        put(&node, "article", name, body).await;
+    }
+    put(&node, "article", "about", article("about", "Text")).await;
+    let section = |title: &str, name: &str| json!({ "title": title, "articles": [{ "name": name, "language": "en", "title": name }] });
+    let expected = [
+        section("ORDERS", "returns"),
+        section("BILLING", "invoices"),
+        section("More articles", "about"),
+    ];
+    let listed = node.get("/v1/articles/categories", &ann).await.ok();
+    assert_eq!(listed["categories"], json!(expected));
+
+    let about = |name: &str| json!({ "article": name, "reason": "No fees" });
+    let refused = node.post("/v1/articles/reasons", &ann, about("secret")).await;
+    assert_eq!(refused.problem(), (404, "unknown_article"));
+    node.post("/v1/articles/reasons", &ann, about("returns")).await.ok();
+    assert_eq!(reasons(&node).await, ["No fees"]);
+    let votes = admin(&node, "GET", "articles/votes?article=returns", None).await.ok();
+    assert_eq!(votes["did_not_help"], 0);
+}

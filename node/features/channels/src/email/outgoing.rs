@@ -27,7 +27,7 @@ use super::draft::Drafter;
 use super::history::{History, agent, attachment, author, body};
 use super::render::{self, Rendered};
 use super::signatures;
-use super::unread::{EarlierReplies, settles_earlier};
+use super::unread::{EarlierReplies, chat_link, settles_earlier};
 use crate::channel::SendResult;
 use crate::message::{OutboundEmail, OutboundMessage};
 
@@ -442,6 +442,9 @@ impl Outgoing<'_> {
             }
             _ => {
                 earlier.push(&self.own_text(entry, &email)?);
+                if self.message.read_until.is_some() {
+                    earlier.push(&Box::pin(chat_link(self.state, self.tenant, entry.conversation)).await?);
+                }
                 earlier.finish(&composition.signature, &quotes)
             }
         };

@@ -3,11 +3,17 @@
 //! The email belongs to the latest reply. It never has the customer's own text, because an anonymous visitor chooses
 //! the address.
 
-use routing::command::Author;
+use engine::{AppState, query};
+use policy::language::language_of;
+use policy::resources::Widget;
+use protocol::attribute::reserved::CHAT_WIDGET;
+use reqwest::Url;
+use routing::command::{Author, TOKEN_ATTRIBUTES, Value};
 use routing::conversation::email::Attachment;
 use routing::conversation::outbound_email::ATTACHMENTS_MAX;
 use routing::event::{Entry, EntryKind};
-use routing::ids::{AgentId, Seq};
+use routing::ids::{AgentId, ConversationId, Seq, TenantId};
+use runtime::problem::Problem;
 
 use super::history::{History, agent, attachment, author};
 use super::render::Rendered;
@@ -24,6 +30,35 @@ pub(super) fn settles_earlier(history: &History, entry: &Entry) -> bool {
     };
     let is_reply = author(entry).is_some() && entry.kind.for_customer();
     author(entry) == Some(&Author::Customer) || (is_reply && is_emailed())
+}
+
+/// Returns a link that opens a signed-in customer's chat on the page where it began, on any device. Otherwise it is empty.
+///
+/// The link has no credential, because the address may be another person's. It would therefore not work for a visitor.
+pub(super) async fn chat_link(state: &AppState, tenant: TenantId, chat: ConversationId) -> Result<Rendered, Problem> {
+    let view = state.query(tenant, query::Conversation(chat)).await?;
+    let Some(view) = view.filter(|view| !view.customer.is_visitor()) else {
+        return Ok(Rendered::default());
+    };
+    let attribute = |name: &str| match view.attributes.get(name) {
+        Some(Value::Text(text)) => Some(text.clone()),
+        _ => None,
+    };
+    let widget = attribute(&format!("{TOKEN_ATTRIBUTES}{CHAT_WIDGET}")).or_else(|| attribute(CHAT_WIDGET));
+    let page = attribute("page").and_then(|page| Url::parse(&page).ok());
+    let (Some(widget), Some(page)) = (widget, page) else {
+        return Ok(Rendered::default());
+    };
+    // The customer's browser reports the page, so it must be on a site that the workspace has named.
+    let origin = page.origin().ascii_serialization();
+    let widget: Option<Widget> = state.resource(tenant, &widget).await?;
+    let is_named = widget.is_some_and(|widget| widget.origins.iter().any(|known| known.eq_ignore_ascii_case(&origin)));
+    if !is_named || !matches!(page.scheme(), "http" | "https") {
+        return Ok(Rendered::default());
+    }
+    let label = i18n::text(language_of(&view.attributes).unwrap_or("en"), "transcript.open_chat");
+    let link = format!("[{label}](<{origin}{}#kaiwa={chat}>)", page.path());
+    Ok(Rendered::markdown(&link, &[]))
 }
 
 impl<'a> EarlierReplies<'a> {

@@ -62,6 +62,36 @@ async fn unread_replies_leave_as_one_email_without_the_visitors_text() {
 }
 
 #[tokio::test]
+async fn the_email_links_to_the_chat_only_for_a_signed_in_customer_on_a_named_site() {
+    let mut chat = Thread::chat(json!({})).await;
+    let widget = json!({"origins": ["https://shop.example", "*"]});
+    chat.rig.resource("widget", "shop", widget).await.ok();
+    let url = format!("/v1/widgets/{}/shop", testing::OWN_TENANT);
+    let request = testing::TestNode::request("POST", &url, None, Some("{}".to_owned()));
+    let issued = testing::TestNode::send(&chat.rig.public, request).await.ok();
+    let visitor = issued["token"].as_str().unwrap().to_owned();
+    for (token, page, has_link) in [
+        (customer("bob"), "https://shop.example/mugs?next=1#top", true),
+        (customer("cho"), "https://evil.example/mugs", false),
+        (visitor, "https://shop.example/mugs", false),
+    ] {
+        let start = json!({"channel": "web_chat", "attributes": {"chat_widget": "shop", "page": page}});
+        let started = chat.rig.post("/v1/conversations", &token, start).await.ok();
+        chat.id = started["receipt"]["conversation"].as_str().unwrap().to_owned();
+        let (path, body) = (chat.path("messages"), json!({"body": {"text": "Hello"}}));
+        let sent = chat.rig.post(&path, &testing::supervisor(), body).await.ok();
+        let mail = follow_up(&chat, sent["seq"].as_u64().unwrap(), 0).await.unwrap();
+        let text = parse(&mail).text;
+        let link = format!("https://shop.example/mugs#kaiwa={}", chat.id);
+        assert_eq!(
+            (text.contains(&link), text.contains("#kaiwa")),
+            (has_link, has_link),
+            "{text}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn a_reply_that_was_read_or_answered_is_not_emailed() {
     let chat = Thread::chat(json!({})).await;
     let first = reply(&chat, "Hello").await;

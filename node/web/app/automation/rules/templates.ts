@@ -1,9 +1,9 @@
-import { CircleCheck, Flag, Frown, type LucideIcon, Moon, ShoppingCart, Timer } from "lucide-react";
+import { CircleCheck, Flag, Frown, type LucideIcon, MailCheck, Moon, ShoppingCart, Timer } from "lucide-react";
 import { t } from "@/i18n";
 import { HOUR_MS } from "../actions/model";
 import type { Rule } from "./model";
 
-type TemplateId = "keywords" | "afterHours" | "inactive" | "sla" | "rating" | "cart";
+type TemplateId = "acknowledge" | "keywords" | "afterHours" | "inactive" | "sla" | "rating" | "cart";
 
 function template(id: TemplateId, icon: LucideIcon, rule: Omit<Rule, "title">) {
   return {
@@ -18,6 +18,11 @@ function template(id: TemplateId, icon: LucideIcon, rule: Omit<Rule, "title">) {
 export function ruleTemplates() {
   const words = t("automation.template.keywords.words").split(",");
   return [
+    template("acknowledge", MailCheck, {
+      trigger: { type: "conversation_created" },
+      conditions: { all: [{ field: "channel", operator: "is", values: ["email"] }] },
+      actions: [{ type: "reply", text: t("automation.template.acknowledge.text", { number: "{{ number }}" }) }],
+    }),
     template("keywords", Flag, {
       trigger: { type: "conversation_created" },
       conditions: { any: ["subject", "message"].map((field) => ({ field, operator: "contains", values: words })) },

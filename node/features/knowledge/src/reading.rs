@@ -24,11 +24,6 @@ const MESSAGE_MAX_BYTES: usize = 24_000;
 const FEATURED_MAX: usize = 4;
 /// Bounds the response that an anonymous visitor can request.
 const CATEGORY_ARTICLES_MAX: usize = 100;
-/// The headers of a list of articles, whose URL is the same for every tenant.
-const LIST_HEADERS: [(header::HeaderName, &str); 2] = [
-    (header::CACHE_CONTROL, "private, max-age=300"),
-    (header::VARY, "authorization, cookie"),
-];
 
 pub(crate) fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
@@ -107,6 +102,14 @@ async fn get(
     content.await.map(Json).map_err(|_| Problem::internal())
 }
 
+/// Returns the headers of a list of articles, whose URL is the same for every tenant.
+fn list_headers() -> [(header::HeaderName, &'static str); 2] {
+    [
+        (header::CACHE_CONTROL, "private, max-age=300"),
+        (header::VARY, "authorization, cookie"),
+    ]
+}
+
 /// A few public articles to browse.
 #[derive(Debug, Serialize, ToSchema)]
 struct FeaturedArticles {
@@ -167,7 +170,7 @@ async fn list_featured_articles(
         .map(|(_, published)| FeaturedArticle::new(published, language))
         .collect();
     let url = Site::current(&state, identity.tenant).await?.home_url(language);
-    Ok((LIST_HEADERS, Json(FeaturedArticles { articles, url })))
+    Ok((list_headers(), Json(FeaturedArticles { articles, url })))
 }
 
 /// The public articles, by category.
@@ -225,5 +228,5 @@ async fn list_article_categories(
             });
         }
     }
-    Ok((LIST_HEADERS, Json(ArticleSections { categories })))
+    Ok((list_headers(), Json(ArticleSections { categories })))
 }

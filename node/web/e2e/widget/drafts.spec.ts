@@ -62,7 +62,8 @@ test("a customer's typed text is never lost", async ({ cluster, workspace, sue, 
     await standalone.shows(/One more thing\.\s+.*(Sent|Delivered)/, "#entries");
     await expectDraft(standalone.input, "");
     await standalone.input.fill("One more thing.");
-    await standalone.menu("New conversation");
+    await standalone.end();
+    await standalone.page.locator("#again").click();
     await expectDraft(standalone.firstMessage, "One more thing.");
   });
 

@@ -90,6 +90,15 @@ test("start from a template, reorder and disable rules, and find a failure", asy
   await expect(agentInbox(page).log).toContainText("Rule “Note the order”: Add note failed");
 });
 
+test("a template acknowledges new email with its number", async ({ workspace, ada, open }) => {
+  const page = await open(ada, "/automation/rules", { account: true });
+  await page.getByRole("link", { name: "Acknowledge new emails" }).click();
+  await button(page, "Create").click();
+  await expect(page.getByRole("switch", { name: "Acknowledge new emails" })).toBeChecked();
+  const { number } = await workspace.email({ from: "ann@example.org", subject: "Hello", text: "Where is my parcel?" });
+  await workspace.mailbox.receive("ann@example.org", `Your reference number is #${number}.`);
+});
+
 test("a rule counts business hours", async ({ workspace, ada, open }) => {
   await workspace.load(`
     [[calendar]]

@@ -40,8 +40,8 @@ async fn a_customer_reacts_only_to_a_reply_and_reopens_nothing() {
         rig.post(&url, token, json!({"emoji": "heart"})).await
     };
     assert_eq!(react(&own, &ann).await.problem(), (404, "unknown_entry"));
-    let stranger = react(&reply, &customer("bob")).await;
-    assert_eq!(stranger.problem(), (404, "unknown_conversation"));
+    let refused = react(&reply, &customer("bob")).await;
+    assert_eq!(refused.problem(), (404, "unknown_conversation"));
     react(&reply, &ann).await.ok();
 
     for reader in [&ann, &sue] {

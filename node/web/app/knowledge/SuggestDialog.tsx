@@ -1,12 +1,12 @@
 import { useNavigate, useRouter } from "@tanstack/react-router";
 import { useState } from "react";
 import { api, unwrap } from "@/data";
+import { prefill } from "@/data/articlePrefill";
 import { usePageLocation } from "@/forms";
 import { FormDialog } from "@/forms/FormDialog";
 import { language, t } from "@/i18n";
 import { TextField, toast } from "@/ui";
 import { ARTICLES_PATH } from "./links";
-import { prefill } from "./prefill";
 import { saveError } from "./queries";
 
 /** The page `new` for an agent who may not edit articles. It sends a draft to the editors. */

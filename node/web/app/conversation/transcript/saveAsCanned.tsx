@@ -2,9 +2,9 @@ import { useNavigate } from "@tanstack/react-router";
 import { BookmarkPlus, FilePlus } from "lucide-react";
 import { createContext, use } from "react";
 import { useCan, useNames } from "@/data";
+import { prefill } from "@/data/articlePrefill";
 import { type MessageParts, parseBody } from "@/data/body";
 import { t } from "@/i18n";
-import { prefill } from "@/knowledge/prefill";
 import { MenuItem } from "@/ui";
 import type { Row } from "./types";
 

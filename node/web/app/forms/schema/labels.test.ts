@@ -36,12 +36,14 @@ test("the catalog words every field and value of the generated forms", () => {
 
   const pages = readdirSync(APP, { recursive: true, encoding: "utf8" }).filter((name) => name.endsWith(".tsx"));
   for (const page of pages.map(read)) {
-    for (const [, name, omit = ""] of page.matchAll(/ schema="(\w+)"(?:[^>]*?omit=\{\[(.*?)\]\})?/gs)) {
-      const lists = omit.replace(
+    for (const [, name, prop, list = ""] of page.matchAll(/ schema="(\w+)"(?:[^>]*?(omit|only)=\{\[(.*?)\]\})?/gs)) {
+      const lists = list.replace(
         /\.\.\.(\w+)/g,
         (_, list) => new RegExp(`${list} = \\[(.*?)\\]`, "s").exec(page)?.[1] ?? "",
       );
-      visit({ $ref: name }, lists.match(/\w+/g) ?? []);
+      const named: string[] = lists.match(/\w+/g) ?? [];
+      const all = Object.keys(resolve({ $ref: name }, components).properties ?? {});
+      visit({ $ref: name }, prop === "only" ? all.filter((key) => !named.includes(key)) : named);
     }
   }
   expect(seen.size).toBeGreaterThan(150);

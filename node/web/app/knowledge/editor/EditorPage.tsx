@@ -3,6 +3,7 @@ import { useBlocker, useNavigate } from "@tanstack/react-router";
 import { Copy, Ellipsis, Eye, EyeOff, FileQuestion, Printer, Trash2, Undo2 } from "lucide-react";
 import { useEffect, useState } from "react";
 import { queryClient, useCan } from "@/data";
+import { prefill } from "@/data/articlePrefill";
 import {
   Actions,
   editPath,
@@ -30,7 +31,6 @@ import {
   useIsPhone,
 } from "@/ui";
 import { ARTICLES_PATH, previewUrl } from "../links";
-import { prefill } from "../prefill";
 import {
   deleteArticle,
   discardDraft,

@@ -1186,7 +1186,8 @@ impl Command {
             } => CORRECTIONS_SINCE,
             Self::Automation(command) => command.since(),
             Self::Ticket(_) => TICKETS_SINCE,
-            Self::UpdateConversation { update, .. } if update.deleted() == Some(true) => TRASH_SINCE,
+            // Even a restore that changes nothing adds an audit record, which release 1.0 would not write.
+            Self::UpdateConversation { update, .. } if update.deleted().is_some() => TRASH_SINCE,
             Self::Privacy(_) => APPEARANCES_SINCE,
             Self::Redact(redaction) => match redaction.kind {
                 RedactedKind::Undelivered { .. } | RedactedKind::ExternalParticipant { .. } => APPEARANCES_SINCE,

@@ -5,6 +5,7 @@ use routing::conversation::channels::ChannelAddress;
 use routing::conversation::files::Blob;
 use routing::conversation::turn::INTENT;
 use routing::event::{Event, Receipt};
+use routing::helpdesk::{Editor, IN_TRASH, Update};
 use routing::ids::{Channel, ConversationId, CustomerId, QueueId, TenantId};
 use routing::limits::CONVERSATION_RECORD_MAX_BYTES;
 use routing::platform::feature_history::FeatureEvent;
@@ -130,6 +131,27 @@ fn a_copy_of_an_erased_source_is_not_created() {
     let refused = fixture.apply(None, copy_of(source)).unwrap_err();
     assert_eq!(refused, Rejection::UnknownConversation(source));
     assert!(!fixture.apply(None, copy_of(ConversationId(3))).unwrap().0.repeated);
+}
+
+#[test]
+fn deleting_and_restoring_both_need_log_version_2() {
+    let since = |name: &str, value: Option<Value>| {
+        let command = Command::UpdateConversation {
+            conversation: EMAIL,
+            editor: Editor {
+                by: Principal::Admin("root".to_owned()),
+                supervising: true,
+            },
+            update: Box::new(Update {
+                attributes: [(name.to_owned(), value)].into(),
+                ..Update::default()
+            }),
+        };
+        command.since()
+    };
+    assert_eq!(since(IN_TRASH, Some(Value::Bool(true))), 2);
+    assert_eq!(since(IN_TRASH, None), 2);
+    assert_eq!(since("staff.field.plan", None), 1);
 }
 
 #[test]

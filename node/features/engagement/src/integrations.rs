@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use engine::query::customers::Profile;
 use engine::service::reads::{load_oauth, load_secrets};
 use engine::{AppState, query};
 use policy::mapping::Mapping;
@@ -123,8 +124,7 @@ const PHONE_CHANNELS: &[&str] = &["sms", "whatsapp", "voice"];
 /// Builds the `customer` variable that an integration's expressions can read. Also returns whether the email address or
 /// phone number in it is unverified.
 ///
-/// Attributes from tokens and staff take precedence, then the stored contact, then values that the customer entered,
-/// and last the contact's unverified details from elsewhere.
+/// Attributes from tokens and staff take precedence, then the stored contact, then values that the customer entered.
 /// Customer-entered values are unverified, because a customer can enter another person's address.
 pub(crate) async fn customer(
     state: &AppState,
@@ -132,6 +132,21 @@ pub(crate) async fn customer(
     view: &ConversationView,
 ) -> Result<(Value, bool), Problem> {
     let found = state.query(tenant, query::Contact(view.customer.clone())).await?;
+    Ok(describe_customer(view, found.as_ref(), false))
+}
+
+/// Like [`customer`], but falls back to the contact's unverified details from outside this conversation. Another person
+/// may have given them, so nothing may be sent to them.
+pub(crate) async fn customer_for_sidebar(
+    state: &AppState,
+    tenant: TenantId,
+    view: &ConversationView,
+) -> Result<(Value, bool), Problem> {
+    let found = state.query(tenant, query::Contact(view.customer.clone())).await?;
+    Ok(describe_customer(view, found.as_ref(), true))
+}
+
+fn describe_customer(view: &ConversationView, found: Option<&Profile>, falls_back: bool) -> (Value, bool) {
     let plain = |value: &AttributeValue| match value {
         AttributeValue::Text(text) => json!(text),
         AttributeValue::Number(number) => json!(number),
@@ -163,10 +178,10 @@ pub(crate) async fn customer(
     let unverified = addresses_where(false);
     let word = |name: &str, channels: &[&str]| {
         let own = attributes.get(name).map(|value| plain(value));
-        let provided = found.as_ref().and_then(|known| known.provided.get(name));
+        let provided = found.and_then(|known| known.provided.get(name));
         let added = channels.iter().find_map(|channel| unverified.get(channel));
-        own.or(added.map(|address| json!(address)))
-            .or(provided.map(|detail| json!(detail.value)))
+        let elsewhere = added.copied().or(provided.map(|detail| detail.value.as_str()));
+        own.or(elsewhere.filter(|_| falls_back).map(|text| json!(text)))
     };
     let (email, phone) = (of("email", EMAIL_CHANNELS), of("phone", PHONE_CHANNELS));
     let (email_word, phone_word) = (word("email", EMAIL_CHANNELS), word("phone", PHONE_CHANNELS));
@@ -182,7 +197,7 @@ pub(crate) async fn customer(
         "addresses": addresses,
     });
     // An anonymous or unverified ID proves nothing, even if it leads to a contact through a merge.
-    let is_linked = found.as_ref().is_some_and(|known| known.customer != view.customer);
+    let is_linked = found.is_some_and(|known| known.customer != view.customer);
     let is_claimed = view.customer.is_unverified() || (view.customer.is_visitor() && is_linked);
     // A bot that asks for an address stores whatever the customer answers.
     let automated = &view.features.automated_attributes;
@@ -190,13 +205,13 @@ pub(crate) async fn customer(
         .iter()
         .any(|(name, _)| matches!(name, "staff.email" | "staff.phone"));
     let is_unverified_field = ["email", "phone"].into_iter().any(|name| {
-        let source = found.as_ref().and_then(|known| known.field_sources.get(name));
+        let source = found.and_then(|known| known.field_sources.get(name));
         !trusted.contains_key(name) && source.is_some_and(|source| !source.is_verified())
     });
-    Ok((
+    (
         customer,
         is_their_word || is_claimed || is_repeated || is_unverified_field,
-    ))
+    )
 }
 
 impl IntegrationClient {

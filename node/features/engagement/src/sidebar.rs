@@ -231,7 +231,7 @@ pub async fn integration_lookup(
 ) -> Reply<IntegrationResponse> {
     let view = state.authorize_read(&identity, conversation).await?;
     let system = integrations::find(&state, identity.tenant, &name).await?;
-    let (customer, unconfirmed) = integrations::customer(&state, identity.tenant, &view).await?;
+    let (customer, unconfirmed) = integrations::customer_for_sidebar(&state, identity.tenant, &view).await?;
     Ok(axum::Json(IntegrationResponse {
         cards: system.cards(&customer).await?,
         takes_notes: system.accepts_notes(),
@@ -262,7 +262,7 @@ pub async fn note(
 ) -> Reply<Empty> {
     let view = state.authorize(&identity, Action::PostNote, conversation).await?;
     let system = integrations::find(&state, identity.tenant, &integration).await?;
-    let (customer, _) = integrations::customer(&state, identity.tenant, &view).await?;
+    let (customer, _) = integrations::customer_for_sidebar(&state, identity.tenant, &view).await?;
     let agent = identity.agent();
     let agent = agent.and_then(|agent| state.backend.agent_name(identity.tenant, agent));
     state

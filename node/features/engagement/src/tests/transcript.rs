@@ -38,6 +38,19 @@ async fn a_download_has_display_names_and_the_requested_language() {
 }
 
 #[tokio::test]
+async fn a_transcript_is_not_sent_to_an_unverified_address_from_elsewhere() {
+    let (rig, aiko) = (crate::tests::rig().await, agent("aiko"));
+    let mailbox =
+        json!({"channel": "email", "email": {"address": "support@shop.example", "smtp": "smtp://127.0.0.1:9"}});
+    rig.resource("channel", "mail", mailbox).await.ok();
+    let url = format!("/v1/conversations/{}/transcript", rig.assigned_conversation().await.0);
+    let added = json!({"add_addresses": [{"channel": "email", "address": "eve@example.org"}]});
+    rig.call("PATCH", "/v1/contacts/ann", &aiko, added).await.ok();
+    assert_eq!(rig.post(&url, &aiko, json!({})).await.problem(), (422, "invalid_value"));
+    rig.post(&url, &aiko, json!({"address": "eve@example.org"})).await.ok();
+}
+
+#[tokio::test]
 async fn a_mention_does_not_allow_emailing_the_transcript() {
     let rig = crate::tests::rig().await;
     let mailbox =

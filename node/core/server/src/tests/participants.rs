@@ -167,7 +167,7 @@ async fn supervisors_join_and_agents_do_not() {
 }
 
 #[tokio::test]
-async fn customers_rate_once_and_staff_does_not() {
+async fn customers_rate_and_change_their_rating_but_staff_does_not() {
     let rig = crate::tests::rig().await;
     let (id, epoch) = rig.assigned_conversation().await;
     let path = |act: &str| format!("/v1/conversations/{id}{act}");

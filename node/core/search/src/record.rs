@@ -10,7 +10,7 @@ use crate::query::NO_DEADLINE_MS;
 use crate::text::tokenize_items;
 
 /// The version of the records, their facts, the tokenizer and the engines' schemas. An index of another version is rebuilt.
-pub(crate) const VERSION: u32 = 9;
+pub(crate) const VERSION: u32 = 8;
 
 /// The largest number in a column. OpenSearch's integers are signed.
 pub(crate) const NUMBER_MAX: u64 = i64::MAX as u64;

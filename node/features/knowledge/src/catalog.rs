@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::{AppState, query};
+use jiff::Timestamp;
 use policy::resources::{Article, Resource};
 use routing::ids::TenantId;
 use routing::settings::resources::ResourceVersion;
@@ -19,6 +20,9 @@ use crate::images;
 const IDLE_TTL: Duration = Duration::from_secs(24 * 3_600);
 /// The maximum number of articles that one query reads.
 const PAGE_ARTICLES: usize = 200;
+/// Starts the note of a version that only moved an article. The time of its last edit follows. A note commits with its
+/// version, so the catalog need not read the history.
+const MOVED_NOTE: &str = "Moved. Last edited at ";
 
 /// The current version of an `article` resource.
 #[derive(Clone, Debug)]
@@ -27,7 +31,7 @@ pub struct Published {
     pub name: String,
     /// The resource's version.
     pub version: u64,
-    /// The time at which this version was published, in Unix milliseconds.
+    /// The time at which the content was published, in Unix milliseconds. Moving the article keeps it.
     pub updated_at_ms: u64,
     /// The content.
     pub article: Article,
@@ -39,12 +43,26 @@ impl Published {
             tracing::error!(resource = %stored.resource, %error, "failed to decode an article");
             Problem::internal()
         })?;
+        let edited = stored.note.strip_prefix(MOVED_NOTE);
+        let edited = edited.and_then(|time| time.parse::<Timestamp>().ok());
+        let edited_ms = edited.and_then(|time| u64::try_from(time.as_millisecond()).ok());
         Ok(Self {
             name: stored.resource.name,
             version: stored.version,
-            updated_at_ms: stored.at_ms,
+            updated_at_ms: edited_ms.map_or(stored.at_ms, |edited_ms| edited_ms.min(stored.at_ms)),
             article,
         })
+    }
+
+    /// Returns the note for the version `next`, if that differs from this one only in its category and position.
+    pub(crate) fn note_of_move(&self, next: &Article) -> Option<String> {
+        let moved = Article {
+            category: next.category.clone(),
+            position: next.position,
+            ..self.article.clone()
+        };
+        let edited = Timestamp::from_millisecond(self.updated_at_ms.cast_signed()).ok()?;
+        (moved == *next).then(|| format!("{MOVED_NOTE}{edited}"))
     }
 }
 

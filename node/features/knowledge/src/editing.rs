@@ -41,6 +41,12 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(set_article_position))
 }
 
+async fn read_published(state: &AppState, tenant: TenantId, name: &str) -> Result<Option<Published>, Problem> {
+    let id = id_of::<Article>(name);
+    let resource = state.query(tenant, query::Resource { id, version: None }).await?;
+    resource.map(Published::decode).transpose()
+}
+
 /// Both copies of an article.
 struct Stored {
     published: Option<Published>,
@@ -50,9 +56,7 @@ struct Stored {
 impl Stored {
     async fn read(state: &AppState, tenant: TenantId, name: &str) -> Result<Self, Problem> {
         let draft = state.records(tenant).get(DRAFTS, name).await?;
-        let id = id_of::<Article>(name);
-        let resource = state.query(tenant, query::Resource { id, version: None }).await?;
-        let published = resource.map(Published::decode).transpose()?;
+        let published = read_published(state, tenant, name).await?;
         Ok(Self { published, draft })
     }
 
@@ -123,6 +127,8 @@ async fn write_resource(
     article: Option<&Article>,
 ) -> Result<(), Problem> {
     let identity = admin.within(tenant);
+    let current = read_published(state, tenant, name).await?;
+    let note = current.and_then(|current| current.note_of_move(article?));
     let change = ResourceChange {
         resource: id_of::<Article>(name),
         expected: Some(expected),
@@ -134,7 +140,7 @@ async fn write_resource(
     let command = Command::ChangeResources {
         changes: vec![change],
         by: identity.principal(),
-        note: String::new(),
+        note: note.unwrap_or_default(),
     };
     let Json(_) = state.submit(&identity, RequestKey::own(), command).await?;
     // Authors look at the result right away.

@@ -143,6 +143,32 @@ async fn moving_an_article_keeps_its_draft_unpublished_and_publishable() {
 }
 
 #[tokio::test]
+async fn only_an_edit_changes_the_date_of_an_article() {
+    let node = node().await;
+    put(
+        &node,
+        "article_category",
+        "orders",
+        json!({ "title": { "en": "Orders" } }),
+    )
+    .await;
+    put(&node, "article", "returns", article("Returns", "30 days")).await;
+    let live = async || Arc::clone(&catalog::refresh(&node.state, OWN_TENANT).await.unwrap().articles["returns"]);
+    let first = live().await;
+    for (field, value) in [("category", json!("orders")), ("position", json!(2))] {
+        let (path, body) = (format!("{ARTICLE}/{field}"), json!({ field: value }));
+        admin(&node, "PUT", &path, Some(body)).await.ok();
+        let moved = live().await;
+        assert!(moved.version > first.version);
+        assert_eq!(moved.updated_at_ms, first.updated_at_ms, "{field}");
+    }
+    let seen = admin(&node, "GET", ARTICLE, None).await.ok();
+    let draft = save(&node, &seen, article("Returns", "60 days")).await.ok();
+    publish(&node, &draft).await.ok();
+    assert!(live().await.updated_at_ms > first.updated_at_ms);
+}
+
+#[tokio::test]
 async fn an_agent_suggests_a_draft_without_replacing_an_article() {
     use engine::notifications::{NotificationKind, OUTBOX, Recipients};
     use engine::service::records::KeyRange;

@@ -12,14 +12,14 @@ use channels::registry;
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams};
 use engine::message_text::template_message;
-use engine::query::customers::Profile;
+use engine::query::customers::{Profile, UNSUBSCRIBED};
 use engine::query::{self, SpareCapacity};
 use engine::service::addresses::customer_for_address;
 use engine::service::commands::Start;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, routes};
-use policy::resources::{Campaign, ChannelAccount};
+use policy::resources::{Campaign, ChannelAccount, CustomerField};
 use protocol::access::Identity;
 use protocol::attribute::reserved::{SURVEY_INVITATION, SURVEY_OF};
 use protocol::attribute::{Attribute, Attributes};
@@ -221,7 +221,11 @@ async fn consenting_contact(
         .query(tenant, query::ContactsByAnyAddress { channel, address })
         .await?;
     // Only consent needs a verified address. A request to stop counts from anyone who has the address.
-    let is_unsubscribed = all.iter().any(Profile::is_unsubscribed);
+    let mut is_unsubscribed = all.iter().any(Profile::is_unsubscribed);
+    if is_unsubscribed && campaign.consent_field.is_none() {
+        // A workspace's own field of that name, as from release 1.0, must not stop messages that customers requested.
+        is_unsubscribed = state.resource::<CustomerField>(tenant, UNSUBSCRIBED).await?.is_none();
+    }
     let is_owner = |contact: &Profile| contact.addresses.get(&key).is_some_and(|source| source.is_verified());
     let known = all.into_iter().find(is_owner);
     if is_unsubscribed || !wants(campaign, known.as_ref()) {

@@ -33,7 +33,7 @@ pub const COMPANY_NAME: &str = "company_name";
 pub const TAGS: &str = "tags";
 /// The text fields that name a contact's primary email address and phone number.
 pub const PRIMARY_ADDRESSES: [&str; 2] = ["primary_email", "primary_phone"];
-/// The boolean field that keeps campaigns and rules from starting a conversation with a contact.
+/// The boolean field that keeps campaigns, and rules that need consent, from writing to a contact.
 pub const UNSUBSCRIBED: &str = "unsubscribed";
 
 /// The number of a customer's rows that are read at once. A scan costs far more than a row, and most customers have few.

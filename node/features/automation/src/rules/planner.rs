@@ -180,9 +180,10 @@ impl<'a> Planner<'a> {
                 consent_field,
             } => {
                 let consent = |field: &String| self.contact.as_ref()?.fields.get(field).cloned();
-                let is_missing = |field: &String| consent(field) != Some(Value::Bool(true));
                 let is_unsubscribed = self.contact.as_ref().is_some_and(Profile::is_unsubscribed);
-                if is_unsubscribed || consent_field.as_ref().is_some_and(is_missing) {
+                let is_refused = |field: &String| is_unsubscribed || consent(field) != Some(Value::Bool(true));
+                // A message that needs no consent is transactional, such as a shipping notice.
+                if consent_field.as_ref().is_some_and(is_refused) {
                     return Err(Problem::new(
                         StatusCode::CONFLICT,
                         "no_consent",

@@ -258,6 +258,38 @@ async fn an_agent_unsubscribes_a_contact_from_a_campaign_that_has_no_consent_fie
 }
 
 #[tokio::test]
+async fn a_workspaces_own_unsubscribed_field_stops_only_campaigns_that_need_consent() {
+    let rig = crate::tests::rig().await;
+    rig.with_pigeons().await;
+    for field in ["unsubscribed", "offers"] {
+        rig.resource("customer_field", field, json!({"type": "bool"}))
+            .await
+            .ok();
+    }
+    let address = json!({"channel": "web_chat", "address": "+819011112222"});
+    let hana = json!({"fields": {"unsubscribed": true, "offers": true}, "add_addresses": [address]});
+    rig.call("PATCH", "/v1/contacts/hana", &testing::supervisor(), hana)
+        .await
+        .ok();
+    let utc_hour = runtime::clock::now_ms() / 3_600_000 % 24;
+    let time_zone = if utc_hour < 12 { "UTC" } else { "Etc/GMT+12" };
+    let send = async |name: &str, consent_field: Option<&str>| {
+        let mut campaign = json!({
+            "account": "pigeon", "text": "Good day.", "time_zone": time_zone, "start_time": "00:00", "end_time": "23:59", "queue": QUEUE,
+        });
+        if let Some(field) = consent_field {
+            campaign["consent_field"] = field.into();
+        }
+        rig.resource("campaign", name, campaign).await.ok();
+        let path = format!("/v1/admin/tenants/{OWN_TENANT}/campaigns/{name}/messages");
+        rig.admin("POST", &path, Some(json!({"address": "090-1111-2222"})))
+            .await
+    };
+    assert_eq!(send("sale", Some("offers")).await.problem(), (409, "no_consent"));
+    send("reminder", None).await.ok();
+}
+
+#[tokio::test]
 async fn sms_segments_are_counted() {
     let rig = crate::tests::rig().await;
     for (text, parts, room) in [

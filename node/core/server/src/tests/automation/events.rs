@@ -154,15 +154,25 @@ async fn a_contacts_export_has_their_events_until_they_are_erased() {
 }
 
 #[tokio::test]
-async fn an_event_starts_no_conversation_with_an_unsubscribed_contact() {
+async fn an_unsubscribed_contact_gets_only_the_messages_that_need_no_consent() {
     let rig = rig().await;
     rig.with_pigeons().await;
+    rig.resource("customer_field", "offers", json!({"type": "bool"}))
+        .await
+        .ok();
     let address = json!({"channel": "web_chat", "address": "+819012345678"});
-    let hana = json!({"fields": {"unsubscribed": true}, "add_addresses": [address]});
+    let hana = json!({"fields": {"unsubscribed": true, "offers": true}, "add_addresses": [address]});
     rig.call("PATCH", "/v1/contacts/hana", &supervisor(), hana).await.ok();
-    let start = json!({"type": "start_conversation", "account": "pigeon", "queue": testing::QUEUE, "text": "Sale"});
+    let mut start =
+        json!({"type": "start_conversation", "account": "pigeon", "queue": testing::QUEUE, "text": "Hello"});
     put_rule(&rig, "rule", on_order(), json!([start])).await;
     post(&rig, STRUCTURED, &[], event("1", "hana")).await.ok();
+    settle(&rig).await;
+    assert_eq!(stats(&rig).await["last_failure"], Value::Null);
+
+    start["consent_field"] = json!("offers");
+    put_rule(&rig, "rule", on_order(), json!([start])).await;
+    post(&rig, STRUCTURED, &[], event("2", "hana")).await.ok();
     settle(&rig).await;
     assert_eq!(stats(&rig).await["last_failure"]["error"]["code"], "no_consent");
 }

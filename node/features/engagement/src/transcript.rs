@@ -193,7 +193,7 @@ async fn merged_into(
     while let Some(id) = pending.pop() {
         if seen.insert(id)
             && let Some(view) = state.query(tenant, query::Conversation(id)).await?
-            && view.merged_into.is_some()
+            && view.merged_into.is_some_and(|into| seen.contains(&into))
         {
             pending.extend_from_slice(&view.merged);
             if customers.contains(&view.customer) && !view.is_internal() {

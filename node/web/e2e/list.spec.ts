@@ -73,7 +73,7 @@ test("Drafts shows a draft whose conversation it cannot list", async ({ workspac
   await ui.tab("Note");
   await ui.keys.insertText("Is this real?");
   await expect(ui.rows).toHaveCount(1);
-  await ui.act("Mark as spam");
+  await ui.act(/^Mark as spam$/);
   const others = ui.page.getByRole("region", { name: "Other drafts" });
   await expect(others).toContainText("Is this real?");
   await ui.page.goto(`${workspace.url}/inbox/drafts`);

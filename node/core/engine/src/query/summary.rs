@@ -207,7 +207,7 @@ fn latest_preview(entries: &[Entry]) -> Option<(MessagePreview, bool)> {
         let (text, is_file) = match &entry.kind {
             // A message that the customer deleted still awaits a response, so `source` counts it.
             EntryKind::Message { body, .. } if body.text == DELETED => return None,
-            EntryKind::Message { body, .. } | EntryKind::Note { body, .. } => (one_line(&plain_text(body)?), false),
+            EntryKind::Message { body, .. } | EntryKind::Note { body, .. } => (one_line(&own_text(body)?), false),
             EntryKind::File { name, .. } => (one_line(name), true),
             _ => return None,
         };
@@ -240,6 +240,23 @@ pub fn first_question(entries: &[Entry]) -> Option<String> {
     previews.find(|(_, is_file)| !is_file).map(|(preview, _)| preview.text)
 }
 
+/// Like [`plain_text`], without the lines that quote another message, unless the body has nothing else.
+fn own_text(body: &Body) -> Option<String> {
+    // Rendered Markdown marks only the first line of a quote, so the source is filtered.
+    let is_quoted = |line: &str| line == ">" || line.starts_with("> ") || line.starts_with(">>");
+    if !body.text.lines().any(is_quoted) {
+        return plain_text(body);
+    }
+    let lines: Vec<_> = body.text.lines().filter(|line| !is_quoted(line)).collect();
+    let own = Body {
+        media_type: body.media_type.clone(),
+        text: lines.join("\n"),
+    };
+    plain_text(&own)
+        .filter(|text| !text.trim().is_empty())
+        .or_else(|| plain_text(body))
+}
+
 /// Returns a body as plain text, or `None` if it is data for a program.
 fn plain_text(body: &Body) -> Option<String> {
     let is_readable = [RICH, "text/plain", text::markdown::MEDIA_TYPE]
@@ -262,6 +279,37 @@ mod tests {
     use routing::ids::FileId;
 
     use super::*;
+
+    #[test]
+    fn a_preview_skips_quoted_lines() {
+        let markdown = text::markdown::MEDIA_TYPE;
+        for (media_type, source, expected) in [
+            (
+                markdown,
+                "> When?\n>\n> And where?\n\n**Monday**, here.",
+                "Monday, here.",
+            ),
+            ("text/plain", "Yes.\r\n> Blue?\r\n>> A mug", "Yes."),
+            ("text/plain", ">5 kg\nin total", ">5 kg in total"),
+            ("text/plain", "> Only a quote", "> Only a quote"),
+        ] {
+            let body = Body {
+                media_type: media_type.to_owned(),
+                text: source.to_owned(),
+            };
+            let entry = Entry {
+                conversation: ConversationId(1),
+                seq: 1,
+                prev_for_customer: 0,
+                at_ms: 0,
+                kind: EntryKind::Message {
+                    author: Author::Customer,
+                    body,
+                },
+            };
+            assert_eq!(latest_preview(&[entry]).unwrap().0.text, expected);
+        }
+    }
 
     #[test]
     fn a_preview_has_the_time_of_the_entry_that_it_shows() {

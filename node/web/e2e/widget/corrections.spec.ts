@@ -68,6 +68,11 @@ test("a customer views a picture, is told that a second chat continues the first
   await chat.start("It is chipped.");
   await chat.transcript.getByRole("img", { name: "mug.png" }).click();
   await expect(page.getByRole("dialog", { name: "mug.png" })).toBeVisible();
+  const picture = page.locator("#viewer img");
+  await expect(picture).not.toHaveJSProperty("naturalWidth", 0);
+  const fitted = await picture.evaluate((image) => image.clientWidth);
+  await picture.click();
+  await expect.poll(() => picture.evaluate((image) => image.clientWidth)).toBeGreaterThan(2 * fitted);
   await page.keyboard.press("Escape");
   await expect(page.locator("#viewer")).toHaveCount(0);
 

@@ -1,19 +1,26 @@
-import { ChevronLeft, ChevronRight } from "lucide-react";
-import { useEffect, useState } from "react";
+import { ChevronLeft, ChevronRight, ZoomIn, ZoomOut } from "lucide-react";
+import { useCallback, useEffect, useRef, useState } from "react";
 import { t } from "@/i18n";
 import { Dialog, IconButton } from "@/ui";
+import { ZOOM_STEP, type Zoom, zoomable } from "../../../widget/zoom";
 import styles from "./ImageViewer.module.css";
 
 const STEPS: Record<string, number | undefined> = { ArrowLeft: -1, ArrowRight: 1 };
 
-/** Shows the image of an attachment's `link` at full size, and steps through the others in its transcript. */
+/** Shows the image of an attachment's `link` with zoom, and steps through the others in its transcript. */
 export function ImageViewer({ link, onClose }: { link: HTMLAnchorElement; onClose: () => void }) {
   const [links] = useState(() => [
     ...(link.closest("[role=log]")?.querySelectorAll<HTMLAnchorElement>("a[data-image]") ?? [link]),
   ]);
   const [offset, setOffset] = useState(links.indexOf(link));
+  const zoom = useRef<Zoom>(undefined);
+  const attach = useCallback((image: HTMLImageElement | null) => {
+    zoom.current = image?.parentElement ? zoomable(image.parentElement, image) : undefined;
+  }, []);
   useEffect(() => {
-    function onKeyDown({ key, altKey, metaKey }: KeyboardEvent) {
+    function onKeyDown(event: KeyboardEvent) {
+      if (zoom.current?.onKey(event)) return;
+      const { key, altKey, metaKey } = event;
       const step = STEPS[key];
       if (step && !altKey && !metaKey) setOffset((before) => before + step);
     }
@@ -26,9 +33,20 @@ export function ImageViewer({ link, onClose }: { link: HTMLAnchorElement; onClos
   const name = dataset.image ?? "";
   const footer = (
     <div className={styles.controls}>
-      <a href={href} target="_blank" rel="noopener noreferrer">
-        {t("conversation.viewer.open")}
-      </a>
+      <div className={styles.links}>
+        <a href={href} download={name} target="_blank" rel="noopener noreferrer">
+          {t("common.download")}
+        </a>
+        <a href={href} target="_blank" rel="noopener noreferrer">
+          {t("conversation.viewer.open")}
+        </a>
+      </div>
+      <IconButton
+        icon={ZoomOut}
+        label={t("conversation.viewer.zoomOut")}
+        onPress={() => zoom.current?.by(1 / ZOOM_STEP)}
+      />
+      <IconButton icon={ZoomIn} label={t("conversation.viewer.zoomIn")} onPress={() => zoom.current?.by(ZOOM_STEP)} />
       {count > 1 && (
         <>
           <IconButton
@@ -44,7 +62,10 @@ export function ImageViewer({ link, onClose }: { link: HTMLAnchorElement; onClos
   );
   return (
     <Dialog isOpen size="lg" className={styles.viewer} title={name} footer={footer} onOpenChange={onClose}>
-      <img key={href} src={href} alt={name} />
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: a region that scrolls must be reachable by keyboard. */}
+      <div className={styles.stage} tabIndex={0}>
+        <img key={href} ref={attach} src={href} alt={name} />
+      </div>
     </Dialog>
   );
 }

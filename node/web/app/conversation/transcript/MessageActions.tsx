@@ -13,7 +13,7 @@ import { excerptOf } from "./chat/model";
 import styles from "./Message.module.css";
 import { NotRecallable } from "./NotRecallable";
 import { usePinItem } from "./pins";
-import { quoteInReply } from "./quote";
+import { useQuote } from "./quote";
 import { linkTo } from "./reveal";
 import { authorOf, isUnsent, type Tone } from "./rows";
 import { useSaveAsCanned } from "./saveAsCanned";
@@ -50,6 +50,7 @@ export function MessageActions({ row, tone, isEmailed, onEdit }: MessageActionsP
   const saveAsCanned = useSaveAsCanned(row);
   const split = useSplit(row);
   const pinItem = usePinItem(row);
+  const { button, onOpenChange, quote } = useQuote(entry.conversation);
   // A note must not reach the customer by one click, and only a screen with a composer offers Edit.
   const isPublic = (tone === "incoming" || tone === "outgoing") && !isUnsent(row);
   const canQuote =
@@ -58,8 +59,9 @@ export function MessageActions({ row, tone, isEmailed, onEdit }: MessageActionsP
   if (isUnsent(row) && !canRedact && !canAudit) return null;
   return (
     <>
-      <MenuTrigger>
+      <MenuTrigger onOpenChange={onOpenChange}>
         <Button
+          ref={button}
           variant="ghost"
           size="sm"
           icon={Ellipsis}
@@ -78,7 +80,7 @@ export function MessageActions({ row, tone, isEmailed, onEdit }: MessageActionsP
             </MenuItem>
           )}
           {canQuote && entry.content.kind === "message" && (
-            <MenuItem icon={TextQuote} onAction={() => quoteInReply(entry.conversation, excerptOf(row), isMarkdown)}>
+            <MenuItem icon={TextQuote} onAction={() => quote(excerptOf(row), isMarkdown)}>
               {t("conversation.quoteReply")}
             </MenuItem>
           )}

@@ -14,7 +14,7 @@ import type { EmailAction } from "../../drafts/drafts";
 import { downloadFile } from "../Attachment";
 import { NotRecallable } from "../NotRecallable";
 import { usePinItem } from "../pins";
-import { quoteInReply } from "../quote";
+import { useQuote } from "../quote";
 import { splitQuoted } from "../quotes";
 import { linkTo } from "../reveal";
 import { authorOf, fileEntryOf, toneOf } from "../rows";
@@ -58,6 +58,7 @@ export function EmailActions({ row, text, format }: EmailActionsProps) {
   const saveAsCanned = useSaveAsCanned(row);
   const split = useSplit(row);
   const pinItem = usePinItem(row);
+  const { button, onOpenChange, quote } = useQuote(entry.conversation);
   const [showsHeaders, setShowsHeaders] = useState(false);
   const answer = (action: EmailAction) =>
     composeEmail(
@@ -81,8 +82,8 @@ export function EmailActions({ row, text, format }: EmailActionsProps) {
           onPress={() => answer(action)}
         />
       ))}
-      <MenuTrigger>
-        <IconButton size="sm" icon={Ellipsis} label={t("conversation.messageActions")} />
+      <MenuTrigger onOpenChange={onOpenChange}>
+        <IconButton ref={button} size="sm" icon={Ellipsis} label={t("conversation.messageActions")} />
         <Menu placement="bottom end">
           {answers.map((action) => (
             <MenuItem key={action} icon={ICONS[action]} onAction={() => answer(action)}>
@@ -90,10 +91,7 @@ export function EmailActions({ row, text, format }: EmailActionsProps) {
             </MenuItem>
           ))}
           {answers.includes("reply") && text && (
-            <MenuItem
-              icon={TextQuote}
-              onAction={() => quoteInReply(entry.conversation, splitQuoted(text).text, isMarkdown)}
-            >
+            <MenuItem icon={TextQuote} onAction={() => quote(splitQuoted(text).text, isMarkdown)}>
               {t("conversation.quoteReply")}
             </MenuItem>
           )}

@@ -72,17 +72,17 @@ export const ConversationRow = memo(function ConversationRow({ sort, ...props }:
                 <PriorityIcon priority={priority} size={14} />
               </span>
             )}
+            {assignee && (
+              <span role="img" className={styles.icon} title={t("inbox.row.assignee", { name: assignee })}>
+                <Avatar name={assignee} size="xs" kind={conversation.with_bot ? "bot" : "person"} />
+              </span>
+            )}
             <RelativeTime compact at={sortedTime ?? activeAt(conversation)} className={styles.time} />
           </span>
           <span className={clsx(styles.line, styles.preview)}>
             <Preview conversation={conversation} />
             <State conversation={conversation} />
             <Deadline conversation={conversation} isAlwaysShown={sort === "sla_due"} />
-            {assignee && (
-              <span role="img" className={styles.icon} title={t("inbox.row.assignee", { name: assignee })}>
-                <Avatar name={assignee} size="xs" kind={conversation.with_bot ? "bot" : "person"} />
-              </span>
-            )}
           </span>
         </span>
       </a>

@@ -53,7 +53,7 @@ test("choosing a team in a note mentions its members", async ({ workspace, mia, 
   await mia.accept(chat.id);
   const ui = agentInbox(await open(mia, chat.path));
   await ui.tab("Note");
-  await ui.keys.type("@fin");
+  await ui.keys.type("@fín");
   await ui.option("Finance").click();
   await ui.keys.type("refund?\n");
   await expect(ui.log).toContainText(/@Ken Sato .*refund\?/);

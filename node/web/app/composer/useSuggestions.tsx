@@ -12,6 +12,7 @@ import { displayName, queryClient, useCan, useDirectory, usePresence, useSession
 import { t } from "@/i18n";
 import { Isolated } from "@/navigation/Isolated";
 import { Badge, type OptionItem } from "@/ui";
+import { contains, startsWord } from "@/ui/match";
 import styles from "./Composer.module.css";
 import { type CannedResponse, contentOf, inlined, isEmbedded, personalName } from "./canned/content";
 import { FileCount } from "./canned/FileCount";
@@ -32,9 +33,7 @@ function findTrigger({ state: { selection }, isFocused }: Editor) {
   if (!isFocused || !selection.empty || $from.parent.type.spec.code) return null;
   const [match, character = "", query = ""] =
     TRIGGER.exec($from.parent.textBetween(0, $from.parentOffset, undefined, "\n")) ?? [];
-  return match
-    ? { character: character.normalize("NFKC"), query: query.toLowerCase(), from: to - match.length, to }
-    : null;
+  return match ? { character: character.normalize("NFKC"), query, from: to - match.length, to } : null;
 }
 
 /**
@@ -79,7 +78,7 @@ export function useSuggestions(
     }));
   }
   function cannedResponses(query: string): Suggestion[] {
-    const has = (text: string) => text.toLowerCase().includes(query);
+    const has = (text: string) => contains(text, query);
     const all = [
       ...personal.map((saved) => ({ ...saved, sharedName: undefined })),
       ...shared.map(({ name, resource }) => ({
@@ -116,7 +115,7 @@ export function useSuggestions(
     return [...found, { id: "new", label, leading: <Plus size={14} />, insert: () => setCreating(true) }];
   }
   function colleagues(query: string): Suggestion[] {
-    const matches = (name: string) => ` ${name.toLowerCase()}`.includes(` ${query}`);
+    const matches = (name: string) => startsWord(name, query);
     const people = agents.filter(({ agent, bot, disabled }) => !disabled && agent !== session.agent && !bot);
     const mention = (members: typeof people) => () =>
       editor.commands.insertContent(

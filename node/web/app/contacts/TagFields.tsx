@@ -3,6 +3,7 @@ import { useId, useState } from "react";
 import { errorMessage } from "@/data";
 import { locale, t } from "@/i18n";
 import { Button, Picker, type PickerProps, Tag } from "@/ui";
+import { contains } from "@/ui/match";
 import styles from "./Forms.module.css";
 import { tagsIn, tagsOf, withTag } from "./fields";
 import { useContacts } from "./queries";
@@ -19,7 +20,7 @@ export function ContactTagPicker({ canCreate, ...props }: TagPickerProps) {
   const query = useContacts({ text, tagged: true, enabled: props.isOpen ?? isOpen });
   const page = query.data?.pages[0];
   const items = tagsIn(page?.customers.flatMap(tagsOf).join() ?? "")
-    .filter((tag) => tag.toLowerCase().includes(text.trim().toLowerCase()))
+    .filter((tag) => contains(tag, text.trim()))
     .toSorted((a, b) => a.localeCompare(b, locale))
     .map((tag) => ({ id: tag, label: tag }));
   const whyEmpty = t(query.isFetching ? "common.loading" : canCreate ? "contacts.tags.type" : "common.noResults");

@@ -1,9 +1,10 @@
 import clsx from "clsx";
 import { ArrowDown, ArrowUp } from "lucide-react";
 import { type ReactNode, useState } from "react";
-import { Link, useFilter } from "react-aria-components";
+import { Link } from "react-aria-components";
 import { t } from "@/i18n";
 import { Button, Checkbox, SearchField, Table } from "@/ui";
+import { contains } from "@/ui/match";
 import styles from "./ItemTable.module.css";
 import { Hint } from "./layout";
 
@@ -40,7 +41,6 @@ export function ItemTable<Row>(props: ItemTableProps<Row>) {
   const { label, items, rowKey, columns, href, searchText, empty, selection } = props;
   const [search, setSearch] = useState("");
   const [limit, setLimit] = useState(PAGE_SIZE);
-  const { contains } = useFilter({ sensitivity: "base" });
   if (!items.length) {
     if (!empty || typeof empty === "string") return <Hint>{empty || t("common.noResults")}</Hint>;
     return <div className={styles.frame}>{empty}</div>;

@@ -1,10 +1,10 @@
 import { ArrowDown, ArrowUp, Users } from "lucide-react";
 import { useState } from "react";
-import { useFilter } from "react-aria-components";
 import { absenceLabel } from "@/agent/outOfOffice";
 import { namedChoices, useDirectory, useNames } from "@/data";
 import { t } from "@/i18n";
 import { Avatar, EmptyState, formatDuration, formatNumber, Panel, SearchField, Select, Table, usePager } from "@/ui";
+import { contains } from "@/ui/match";
 import styles from "./Live.module.css";
 import { MonitorAgentButton } from "./Monitor";
 import { AGENT_STATES, type Agent, type AgentState, byName, stateOf, statusLabel, type Wallboard } from "./model";
@@ -42,7 +42,6 @@ export function AgentTable({ board, onOpen }: { board: Wallboard; onOpen?: (agen
   const [team, setTeam] = useState(ALL_TEAMS);
   const [state, setState] = useState<Group>("online");
   const [order, setOrder] = useState<keyof typeof ORDERS>("name");
-  const { contains } = useFilter({ sensitivity: "base" });
   const directory = useDirectory().data;
   const { member } = useNames();
 

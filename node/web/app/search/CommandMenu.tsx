@@ -6,11 +6,11 @@ import { customerName, getConversation, referenceOf, useAgentState } from "@/dat
 import { t } from "@/i18n";
 import { type Command, commandSearch, useCommandList, useCommandMenuOpen, useCommands } from "@/navigation/commands";
 import { ConfirmDialog, Kbd, MenuItem, MenuSection, Modal } from "@/ui";
+import { contains } from "@/ui/match";
 import styles from "./CommandMenu.module.css";
 
 function CommandList({ onChoose }: { onChoose: (command: Command) => void }) {
   const [input, setInput] = useState("");
-  const { contains } = Aria.useFilter({ sensitivity: "base" });
   const navigate = useNavigate();
   const [findSettings, setFindSettings] = useState<(text: string) => Command[]>();
   useEffect(() => {

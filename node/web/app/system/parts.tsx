@@ -14,6 +14,7 @@ import {
   usePager,
   usePageTitle,
 } from "@/ui";
+import { contains } from "@/ui/match";
 import styles from "./System.module.css";
 
 const PAGE_SIZE = 20;
@@ -78,7 +79,7 @@ interface ListProps<Item> {
 /** A titled table with pages. */
 export function List<Item>({ title, meta, columns, items, searchText, empty, children }: ListProps<Item>) {
   const [text, setText] = useState("");
-  const matches = items.filter((item) => searchText?.(item).toLowerCase().includes(text.trim().toLowerCase()) ?? true);
+  const matches = items.filter((item) => !searchText || contains(searchText(item), text.trim()));
   const { rows, pager } = usePager(matches, PAGE_SIZE, text);
   const search = searchText && (items.length > PAGE_SIZE || text) && (
     <SearchField size="sm" aria-label={t("common.search")} value={text} onChange={setText} />

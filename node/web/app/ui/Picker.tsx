@@ -3,6 +3,7 @@ import { type ReactNode, useContext, useState } from "react";
 import * as Aria from "react-aria-components";
 import { t } from "@/i18n";
 import styles from "./List.module.css";
+import { contains } from "./match";
 import { Option, type OptionItem } from "./Option";
 import { Popover } from "./Popover";
 
@@ -45,7 +46,6 @@ export function PickerList({
   footer,
 }: PickerListProps) {
   const [input, setInput] = useState("");
-  const { contains } = Aria.useFilter({ sensitivity: "base" });
   const text = input.trim();
   const matches = onSearch ? items : items.filter((item) => contains(`${item.label} ${item.description ?? ""}`, text));
   const sections = Map.groupBy(matches.slice(0, MAX_VISIBLE), (item) => item.section);

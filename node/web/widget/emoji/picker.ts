@@ -4,8 +4,9 @@ import { groups, names } from "virtual:emoji";
 import { Apple, Car, Flag, Hand, Heart, Lightbulb, PawPrint, Smile, Volleyball } from "lucide";
 import { readStored, writeStored } from "../../sdk/storage";
 import { addStyles, h, icon, isComposing, setChildren, setText } from "../dom";
+import { fold } from "../fold";
 import css from "./picker.css?inline";
-import { fold, search } from "./search";
+import { search } from "./search";
 
 const GROUP_ICONS = [Smile, Hand, PawPrint, Apple, Car, Volleyball, Lightbulb, Heart, Flag];
 /** The same as in `picker.css`. */

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
-import { fold, search } from "./search";
+import { fold } from "../fold";
+import { search } from "./search";
 
 const items = ["location|pin", "cat face|pet", "cat|pet", "catapult", "ネコの顔|ペット", "cœur brisé"].map((line) => ({
   name: line.split("|")[0],

@@ -1,11 +1,4 @@
-/** Folds case, width and accents, and katakana into hiragana, so that ねこ finds ネコ. */
-export const fold = (text: string) =>
-  text
-    .normalize("NFKD")
-    .replace(/[\u0300-\u036f]/g, "")
-    .normalize("NFC")
-    .toLowerCase()
-    .replace(/[ァ-ヶ]/g, (kana) => String.fromCharCode(kana.charCodeAt(0) - 0x60));
+import { fold } from "../fold";
 
 /** Returns how well a word matches: 3 for a whole term, 2 for a whole word, 1 for a part, and 0 for no match. */
 function score(terms: string[], word: string): number {

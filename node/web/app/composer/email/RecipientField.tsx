@@ -4,6 +4,7 @@ import { allAddresses } from "@/contacts/display";
 import { useContacts } from "@/contacts/queries";
 import { useCan } from "@/data";
 import { t } from "@/i18n";
+import { contains } from "@/ui/match";
 import composer from "../Composer.module.css";
 import { isComposing } from "../useDraftEditor";
 import styles from "./Email.module.css";
@@ -35,7 +36,7 @@ function useMatches(text: string, known: Recipient[], chosen: Recipient[]) {
   );
   // The results can still be those of earlier text.
   return distinct<Recipient & { isUnverified?: boolean }>([...known, ...found])
-    .filter((one) => query && isAddress(one.address) && formatRecipient(one).toLowerCase().includes(query))
+    .filter((one) => query && isAddress(one.address) && contains(formatRecipient(one), query))
     .filter((one) => !chosen.some(({ address }) => isSameAddress(address, one.address)))
     .slice(0, SUGGESTIONS_MAX);
 }

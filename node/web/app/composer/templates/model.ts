@@ -1,5 +1,6 @@
 import type { Schemas } from "@kaiwa/sdk";
 import { RICH } from "@/data/body";
+import { contains } from "@/ui/match";
 
 export type Template = Schemas["MessageTemplate"];
 export type FilledTemplate = Schemas["FilledTemplate"];
@@ -12,11 +13,11 @@ export const findTemplate = (templates: Template[], filled?: FilledTemplate | nu
 
 /** Returns the templates that match a search, with those that can be sent first. */
 export function searchTemplates(templates: Template[], search: string, language?: string): Template[] {
-  const words = search.toLowerCase().split(/[\s_]+/);
+  const words = search.split(/[\s_]+/);
   return templates
     .filter((template) => {
-      const text = [template.name, template.header, template.body].join(" ").toLowerCase();
-      return (!language || template.language === language) && words.every((word) => text.includes(word));
+      const text = [template.name, template.header, template.body].join(" ");
+      return (!language || template.language === language) && words.every((word) => contains(text, word));
     })
     .sort((a, b) => Number(isSendable(b)) - Number(isSendable(a)) || a.name.localeCompare(b.name));
 }

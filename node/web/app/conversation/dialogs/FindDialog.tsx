@@ -1,9 +1,9 @@
 import { FileText } from "lucide-react";
 import { useMemo, useState } from "react";
-import { useFilter } from "react-aria-components";
 import { useTranscript } from "@/data";
 import { t } from "@/i18n";
 import { Dialog, formatBytes, formatDateTime, type PickerItem, PickerList } from "@/ui";
+import { contains } from "@/ui/match";
 import { excerptOf } from "../transcript/chat/model";
 import { useWantedEntry } from "../transcript/reveal";
 import { authorOf, buildRows, isUnsent } from "../transcript/rows";
@@ -40,7 +40,6 @@ export function FindDialog({ conversation: { conversation }, onClose }: Conversa
   const rows = useMemo(() => buildRows(entries).filter((row) => authorOf(row.entry) && !isUnsent(row)), [entries]);
   const [input, setInput] = useState("");
   const query = input.trim();
-  const { contains } = useFilter({ sensitivity: "base" });
   const files = rows.flatMap(filesOf).filter(({ label }) => contains(label, query));
   const messages = rows.flatMap((row): PickerItem[] => {
     const { seq, at_ms, content } = row.entry;

@@ -1,4 +1,6 @@
 /** Turns the operators in typed text, such as `tag:refund`, into conditions. */
+
+import { fold } from "@/ui/match";
 import type { Facet } from "./facets";
 import { facetChange, type Overrides, splitList } from "./filter";
 
@@ -22,8 +24,11 @@ const FIXED: Record<string, Overrides> = {
 
 /** Returns the ID of the choice with this ID or label, or of the only one whose label has this word. */
 function findChoice({ items }: Choices, typed: string): string | undefined {
-  const exact = items.find(({ id, label }) => id.toLowerCase() === typed || label.toLowerCase() === typed);
-  const partial = items.filter(({ label }) => label.toLowerCase().split(/\s+/).includes(typed));
+  const folded = fold(typed);
+  const exact =
+    items.find(({ id, label }) => id.toLowerCase() === typed || label.toLowerCase() === typed) ??
+    items.find(({ label }) => fold(label) === folded);
+  const partial = items.filter(({ label }) => fold(label).split(/\s+/).includes(folded));
   return (exact ?? (partial.length === 1 ? partial[0] : undefined))?.id;
 }
 

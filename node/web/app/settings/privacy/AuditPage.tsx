@@ -17,6 +17,7 @@ import {
   SearchField,
   TextField,
 } from "@/ui";
+import { contains } from "@/ui/match";
 import { OlderEvents } from "./AuditHistory";
 import { type AuditEvent, CATEGORIES } from "./auditEvents";
 import { fetchAuditPage, useAuditLog } from "./auditLog";
@@ -82,12 +83,12 @@ export function AuditPage() {
   const download = useMutation({ mutationFn: exportLog, onError: showError });
 
   const untilMs = day ? Date.parse(`${day}T24:00`) : Number.POSITIVE_INFINITY;
-  const wanted = text.trim().toLowerCase();
+  const wanted = text.trim();
   const log = useAuditLog((event) => {
     const { at_ms, by, agent, to, action, conversation } = event.record;
     if (at_ms >= untilMs || (category && event.category !== category) || (person && ![by, agent, to].includes(person)))
       return false;
-    return [event.actor, event.text, event.detail, action, conversation, to].join(" ").toLowerCase().includes(wanted);
+    return contains([event.actor, event.text, event.detail, action, conversation, to].join(" "), wanted);
   });
   const { query, matches } = log;
 

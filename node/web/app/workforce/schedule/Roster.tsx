@@ -1,7 +1,7 @@
 import { useMemo, useState } from "react";
-import { useFilter } from "react-aria-components";
 import { t } from "@/i18n";
 import { Card, EmptyState, SearchField, Select, Tag, usePager } from "@/ui";
+import { contains } from "@/ui/match";
 import { timeOn, toClock } from "../calendar";
 import { DayPicker, useDay } from "../plans/DayPicker";
 import { named } from "../plans/fields";
@@ -41,7 +41,6 @@ export function Roster({ view, editor, planning }: { view: Schedule; editor: Edi
   const [search, setSearch] = useState(parameters.get("agent") ?? "");
   const [group, setGroup] = useState("");
   const [editing, setEditing] = useState<{ shift: Shift; isNew?: boolean }>();
-  const { contains } = useFilter({ sensitivity: "base" });
   const matches = rowsOf(view, editor.shifts).filter(
     (row) => contains(row.name, search.trim()) && (!group || row.groups.includes(group)),
   );

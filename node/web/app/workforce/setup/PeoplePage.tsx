@@ -2,13 +2,13 @@ import type { Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { Pencil } from "lucide-react";
 import { useState } from "react";
-import { useFilter } from "react-aria-components";
 import { api, unwrap, useCan } from "@/data";
 import { Actions, ChoiceField, Excerpt, FieldRow, ItemTable, Loaded, refreshSettings, SettingsPage } from "@/forms";
 import { FormDialog } from "@/forms/FormDialog";
 import { TimeZoneField } from "@/forms/TimeZoneField";
 import { t } from "@/i18n";
 import { Badge, Button, Checkbox, IconButton, SearchField } from "@/ui";
+import { contains } from "@/ui/match";
 import { formatTimeIn, MINUTE } from "../calendar";
 import { ClockField, WEEKDAYS, WeekdaysField } from "../plans/fields";
 import { planChoices, planName } from "../plans/names";
@@ -47,7 +47,6 @@ function People({ all, settings }: { all: Agent[]; settings: Settings }) {
   const [search, setSearch] = useState("");
   const [selected, setSelected] = useState<string[]>([]);
   const [editing, setEditing] = useState<Agent[]>();
-  const { contains } = useFilter({ sensitivity: "base" });
   const contractOf = ({ profile }: Agent) => planName(profile.contract ?? settings.contracts[0]?.name);
   const matches = all.filter((agent) =>
     contains([agent.name, contractOf(agent), ...agent.queues].join(" "), search.trim()),

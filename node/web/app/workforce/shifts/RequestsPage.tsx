@@ -1,11 +1,11 @@
 import { CircleCheck } from "lucide-react";
 import { useState } from "react";
-import { useFilter } from "react-aria-components";
 import { useDirectory, useNames } from "@/data";
 import { browserZone } from "@/data/period";
 import { Loaded, SettingsPage } from "@/forms";
 import { t } from "@/i18n";
 import { Button, EmptyState, Panel, SearchField } from "@/ui";
+import { contains } from "@/ui/match";
 import { type AgentRequest, useRequests } from "./queries";
 import { RequestList } from "./RequestList";
 import { ReviewDialog } from "./ReviewDialog";
@@ -48,7 +48,6 @@ const lastChangeOf = ({ decision, created_at_ms }: AgentRequest) => decision?.at
 
 function Groups({ requests, onReview }: { requests: AgentRequest[]; onReview: (request: AgentRequest) => void }) {
   const { agentName } = useNames();
-  const { contains } = useFilter({ sensitivity: "base" });
   const [search, setSearch] = useState("");
   const matches = (agent: string) => !search || contains(agentName(agent), search.trim());
   const { pending, awaiting_colleague, closed } = Object.groupBy(

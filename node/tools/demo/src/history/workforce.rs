@@ -43,6 +43,7 @@ pub(super) async fn plan(fixture: &Fixture, now_ms: Millis) -> Result<()> {
     let monday = today + 1 - weekday(today);
     let first = monday - 7 * PAST_WEEKS;
     planner.configure().await?;
+    planner.exclude_others().await?;
     let mut shifts = planner.plan_weeks("Past weeks", first, PAST_WEEKS).await?;
     shifts.extend(planner.plan_weeks("Coming weeks", monday, COMING_WEEKS).await?);
     let mut periods = Vec::new();
@@ -98,6 +99,18 @@ fn contract(staff: &Staff) -> Value {
     json!({"name": staff.contract, "rules": rules})
 }
 
+/// Returns the profile changes that exclude the listed agents who have no contract.
+fn exclusions(agents: &Value) -> Vec<Value> {
+    let all = agents["items"].as_array().into_iter().flatten();
+    all.filter(|agent| agent["profile"]["contract"].is_null() && agent["profile"]["excluded"] != true)
+        .map(|agent| {
+            let mut profile = agent["profile"].clone();
+            profile["excluded"] = json!(true);
+            json!({"agent": agent["id"], "profile": profile})
+        })
+        .collect()
+}
+
 /// A client of the workforce API that acts as the supervisor.
 struct Planner<'a>(&'a Fixture);
 
@@ -124,15 +137,36 @@ impl Planner<'_> {
         });
         self.call(Method::PUT, "settings", current).await?;
         let mut profiles = Vec::new();
-        for (name, agent) in &self.0.personas.agents {
-            let profile = match STORIES.staff.iter().find(|staff| staff.name == *name) {
-                Some(staff) => json!({"contract": staff.contract}),
-                None => json!({"excluded": true}),
-            };
-            profiles.push(json!({"agent": agent, "profile": profile}));
+        for staff in &STORIES.staff {
+            if let Some(agent) = self.0.personas.agents.get(&staff.name) {
+                profiles.push(json!({"agent": agent, "profile": {"contract": staff.contract}}));
+            }
         }
         let profiles = json!({"agents": profiles});
         self.call(Method::PATCH, "agents", profiles).await.map(drop)
+    }
+
+    /// Excludes the agents without a contract from schedules, and returns whether there were any.
+    async fn exclude_others(&self) -> Result<bool> {
+        let changes = exclusions(&self.get("agents").await?);
+        if changes.is_empty() {
+            return Ok(false);
+        }
+        self.call(Method::PATCH, "agents", json!({"agents": changes})).await?;
+        Ok(true)
+    }
+
+    /// Drafts a schedule and returns its path. Planning takes minutes, and a person who is invited meanwhile must not
+    /// get shifts.
+    async fn draft(&self, staffing_plan: &str) -> Result<String> {
+        loop {
+            let request = json!({"staffing_plan": staffing_plan});
+            let path = format!("schedules/{}", self.run_job("schedules", request).await?);
+            if !self.exclude_others().await? {
+                return Ok(path);
+            }
+            self.call(Method::DELETE, &path, Value::Null).await?;
+        }
     }
 
     /// Publishes a schedule for each week from the day `monday` on that has none, and returns the shifts of all of them.
@@ -153,8 +187,7 @@ impl Planner<'_> {
                     }
                     let request = json!({"forecast": forecast, "start": start});
                     let plan = self.run_job("staffing-plans", request).await?;
-                    let request = json!({"staffing_plan": plan});
-                    let path = format!("schedules/{}", self.run_job("schedules", request).await?);
+                    let path = self.draft(&plan).await?;
                     let draft = self.get(&path).await?;
                     let reviewed = json!({"version": draft["version"]});
                     self.call(Method::POST, &format!("{path}/publish"), reviewed).await?
@@ -186,5 +219,21 @@ impl Planner<'_> {
 
     async fn call(&self, method: Method, path: &str, body: Value) -> Result<Value> {
         self.0.supervise(method, &format!("/v1/workforce/{path}"), body).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_invited_agent_is_excluded_once() {
+        let agents = json!({"items": [
+            {"id": "staff", "profile": {"excluded": false, "contract": "Weekday mornings"}},
+            {"id": "owner", "profile": {"excluded": true, "contract": null}},
+            {"id": "invited", "profile": {"excluded": false, "contract": null}},
+        ]});
+        let expected = json!({"agent": "invited", "profile": {"excluded": true, "contract": null}});
+        assert_eq!(exclusions(&agents), [expected]);
     }
 }

@@ -214,6 +214,51 @@ test("a suggested reply and its translation go into the draft", async ({ workspa
   await expect.poll(chat.messages).toContainEqual(expect.stringContaining('"original":"Returns are free."'));
 });
 
+test("an agent translates a message or a conversation, but not their own reply", async ({
+  workspace,
+  mia,
+  open,
+  serve,
+}) => {
+  const chat = await workspace.chat("Camille", "Où est ma commande ?");
+  await mia.accept(chat.id);
+  const ui = conversationPane(await open(mia, chat.path));
+  const question = ui.log.getByRole("article").first();
+  async function translateQuestion() {
+    await question.hover();
+    await question.getByRole("button", { name: "Message actions" }).click();
+    await ui.page.getByRole("menuitem", { name: /^Translate/ }).click();
+  }
+  await ui.send("Je vais vérifier votre commande.");
+  await expect.poll(chat.messages).toHaveLength(2);
+  await ui.act("Translate conversation");
+  await expect(ui.page.getByText(/Translation is not set up.*Ask .+ to change this/).first()).toBeVisible();
+
+  const asked: string[] = [];
+  const model = await serve((_, body) => {
+    asked.push(JSON.parse(body).messages[1].content);
+    const message = asked.length === 1 ? { refusal: "Not today." } : { content: "Where is my order?" };
+    return { json: { choices: [{ message }] } };
+  });
+  await workspace.load(`
+    llm_provider = [{ name = "stub", url = "${model}/v1", model = "stand-in" }]
+    assistant = [{ name = "default", llm_provider = "stub", translation = true }]`);
+  await ui.page.reload();
+  await translateQuestion();
+  await expect(question).toContainText("Not today.");
+  await question.getByRole("status").getByRole("button").click();
+  await expect(question).toContainText("Where is my order?Translated from French");
+  await checkScreen(ui.page, "translated-message");
+
+  await ui.page.reload();
+  await expect(ui.log).toContainText("Je vais vérifier");
+  await ui.act("Translate conversation");
+  await expect(question).toContainText("Translated from French");
+  await expect(ui.log.getByRole("article").last()).not.toContainText("Translat");
+  await ui.act("Stop translating");
+  await expect(question).not.toContainText("Where is my order?");
+});
+
 test("a draft survives the end of the session", async ({ workspace, mia, newPage }) => {
   const email = await workspace.email({ subject: "Refund", text: "Where is my refund?" });
   const data = { ...(await workspace.createAccount(mia)), workspace: workspace.id };

@@ -14,6 +14,7 @@ use runtime::template_secrets::check_destination;
 use serde_json::{Value, json};
 
 const RESPONSE_MAX_BYTES: usize = 256 << 10;
+const REFUSAL_MAX_BYTES: usize = 200;
 /// The output tokens that a reasoning model gets in addition to those of its answer.
 const REASONING_TOKENS: u32 = 4_000;
 
@@ -100,13 +101,19 @@ impl CompletionRequest {
         let body: Value =
             serde_json::from_slice(&read_limited(response, RESPONSE_MAX_BYTES).await?).unwrap_or_default();
         let choice = &body["choices"][0];
-        let text = choice["message"]["content"].as_str().unwrap_or_default().trim();
+        let field = |name: &str| choice["message"][name].as_str().unwrap_or_default().trim();
+        let refusal = field("refusal");
+        let text = if refusal.is_empty() { field("content") } else { refusal };
         if text.is_empty() {
             return Err("the response has no text in `choices[0].message.content`".to_owned());
         }
         // A short key, such as the dummy key of a local server, would match ordinary text.
         if key.is_some_and(|key| key.value.len() >= 8 && text.contains(&key.value)) {
             return Err("the response repeats the provider's API key".to_owned());
+        }
+        if !refusal.is_empty() {
+            let reason = &refusal[..refusal.floor_char_boundary(REFUSAL_MAX_BYTES)];
+            return Err(format!("the model declined: {reason}"));
         }
         let reported = body["usage"]["total_tokens"]
             .as_u64()

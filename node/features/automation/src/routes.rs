@@ -156,6 +156,8 @@ pub struct Translation {
     /// The language model that translated the text. `null` if the text was returned unchanged because it is already in
     /// the target language or contains no letters.
     pub model: Option<String>,
+    /// The code of the original text's language. `null` if it could not be detected.
+    pub source_language: Option<String>,
 }
 
 impl TranslationRequest {
@@ -166,13 +168,19 @@ impl TranslationRequest {
             .filter(|helper| helper.settings.translation);
         let right = "translation is not enabled; set `translation = true` in the tenant's `assistant` resource";
         let helper = helper.ok_or_else(|| Problem::unprocessable("no_translation", right))?;
-        if detect_language(&text).await == Some(target_language.as_str()) || !text.contains(char::is_alphabetic) {
-            return Ok(axum::Json(Translation { text, model: None }));
+        let source_language = detect_language(&text).await.map(str::to_owned);
+        if source_language.as_ref() == Some(&target_language) || !text.contains(char::is_alphabetic) {
+            return Ok(axum::Json(Translation {
+                text,
+                model: None,
+                source_language,
+            }));
         }
         let completion = helper.translate(text, &target_language).await?;
         Ok(axum::Json(Translation {
             text: completion.text,
             model: Some(completion.model),
+            source_language,
         }))
     }
 }

@@ -30,7 +30,7 @@ async function translateReply(conversation: string, language: string): Promise<v
   const current = () => plainText(getDrafts(conversation).reply?.doc);
   const original = current();
   if (!original) return;
-  const doc = { type: "doc", content: paragraphs(await translate(original, language)) };
+  const doc = { type: "doc", content: paragraphs((await translate(original, language)).text) };
   if (current() !== original) return toast(t("composer.translate.changed"));
   updateDraft(conversation, "reply", (draft) => ({ ...draft, doc, verbatim: { text: plainText(doc), original } }));
 }

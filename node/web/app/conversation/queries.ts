@@ -1,4 +1,4 @@
-import type { Conversation } from "@kaiwa/sdk";
+import type { Conversation, Schemas } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { api, keys, unwrap, useResources, useTranscripts, VERSIONED } from "@/data";
 import { language } from "@/i18n";
@@ -77,6 +77,13 @@ export function useForeignLanguage(conversation: Conversation): string | undefin
 }
 
 /** Translates text with the workspace's language model. Throws an `ApiError`. */
-export async function translate(text: string, target: string): Promise<string> {
-  return (await unwrap(api.POST("/v1/translations", { body: { text, target_language: target } }))).text;
+export async function translate(text: string, target: string): Promise<Schemas["Translation"]> {
+  const parts: Schemas["Translation"][] = [];
+  // A request takes 3,000 characters. Lines stay whole, because redaction would miss half of a card number.
+  for (const part of text.match(/\S.{0,2999}(?=\n|$)|\S[^\n]*/gs) ?? [])
+    parts.push(await unwrap(api.POST("/v1/translations", { body: { text: part, target_language: target } })));
+  const translated = parts.find(({ model }) => model !== null);
+  return translated
+    ? { ...translated, text: parts.map((part) => part.text).join("\n") }
+    : { text, model: null, source_language: null };
 }

@@ -35,6 +35,7 @@ async fn model(rig: &TestNode, answers: &'static [&'static str]) -> Arc<Mutex<Ve
         let text = answers.get(kept.lock().len());
         kept.lock().push(body);
         match text {
+            Some(&REFUSAL) => Json(json!({ "choices": [{ "message": { "content": null, "refusal": REFUSAL } }] })),
             Some(text) => Json(json!({ "choices": [{ "message": { "content": text } }] })),
             None => std::future::pending().await,
         }
@@ -52,6 +53,26 @@ async fn model(rig: &TestNode, answers: &'static [&'static str]) -> Arc<Mutex<Ve
     )
     .await;
     asked
+}
+
+/// The answer that [`model`] gives as a refusal.
+const REFUSAL: &str = "I cannot translate this.";
+
+#[tokio::test]
+async fn a_translation_names_its_source_language_and_a_refusal_is_an_error() {
+    let rig = crate::tests::rig().await;
+    model(&rig, &["Where is my order?", REFUSAL]).await;
+    let assistant = json!({ "llm_provider": "ours", "translation": true });
+    put(&rig, "assistant", "default", assistant).await;
+    let token = agent("aiko");
+    let body = json!({ "text": "Où est ma commande ?", "target_language": "en" });
+    assert_eq!(
+        rig.post("/v1/translations", &token, body.clone()).await.ok(),
+        json!({ "text": "Where is my order?", "model": "tiny", "source_language": "fr" })
+    );
+    let refused = rig.post("/v1/translations", &token, body).await;
+    assert_eq!(refused.problem(), (502, "llm_unavailable"));
+    assert!(refused.text.contains(REFUSAL), "{refused:?}");
 }
 
 /// Starts a conversation and returns it as staff see it. A second call for the same customer is an idempotent retry.

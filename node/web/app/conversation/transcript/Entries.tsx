@@ -4,7 +4,7 @@ import { type ComponentProps, Fragment, memo, type ReactNode, Suspense, useMemo,
 import { customerName, useConversation, useNames, useTranscript } from "@/data";
 import { t } from "@/i18n";
 import { ErrorBoundary, ErrorState, formatDate, formatDay, PrintNote, SkeletonRows, usePrintJob } from "@/ui";
-import { useChannelAccounts, useFollowUp, useForeignLanguage } from "../queries";
+import { useChannelAccounts, useFollowUp } from "../queries";
 import { ConversationLink } from "./ConversationLink";
 import { ChatEvent } from "./chat";
 import { describeEvent } from "./events";
@@ -22,6 +22,7 @@ import {
 } from "./rows";
 import { SplitLink } from "./split";
 import styles from "./Transcript.module.css";
+import { useConversationTranslation } from "./translation";
 import type { Row } from "./types";
 
 /** Only the latest rows are translated, because each one costs a request to the model. */
@@ -128,7 +129,7 @@ function FoldedEvents({ fold: { rows, lead }, elements }: { fold: Fold; elements
 export function Entries({ conversation, rows: all }: { conversation: Conversation; rows: Row[] }) {
   const job = usePrintJob();
   const rows = job && !job.withNotes ? withoutInternal(all) : all;
-  const translates = Boolean(useForeignLanguage(conversation));
+  const translates = useConversationTranslation(conversation);
   const hasAccount = useChannelAccounts().data?.some(({ channel }) => channel === conversation.channel);
   const usesProvider = Boolean(hasAccount) && conversation.channel !== "web_chat" && conversation.status !== "resolved";
   const switchedAt = rows.findLastIndex(({ entry }) => entry.content.kind === "channel_changed");
@@ -160,7 +161,7 @@ export function Entries({ conversation, rows: all }: { conversation: Conversatio
           receipt={receipts.lastIndexOf(receipts[index]) === index ? receipts[index] : undefined}
           isEmailed={receipts[index] === "emailed"}
           channel={conversation.channel}
-          translates={translates && index >= rows.length - TRANSLATED_ROWS}
+          translates={index >= rows.length - TRANSLATED_ROWS && translates}
           showsMerged={Boolean(merges?.includes(row))}
         />
       </ErrorBoundary>,

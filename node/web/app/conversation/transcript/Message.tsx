@@ -30,6 +30,7 @@ import { authorName, describeFailure } from "./events";
 import styles from "./Message.module.css";
 import { MessageBody } from "./MessageBody";
 import { anchorOf, isUnsent, type Receipt, type Tone } from "./rows";
+import { type TranslationMode, useEntryTranslation } from "./translation";
 import type { Row } from "./types";
 
 const EmailCard = lazyPage(
@@ -173,17 +174,28 @@ interface MessageProps {
   receipt?: Receipt;
   /** Whether a chat reply has left in the email of this or a later reply. */
   isEmailed: boolean;
-  translates: boolean;
+  /** The mode of the conversation, which the user can override for this message. */
+  translates: TranslationMode;
 }
 
 /** A stored message, email, note, whisper or file. */
-export function Message({ row, author, tone, customer, channel, receipt, isEmailed, translates }: MessageProps) {
+export function Message({
+  row,
+  author,
+  tone,
+  customer,
+  channel,
+  receipt,
+  isEmailed,
+  translates: inherited,
+}: MessageProps) {
   const {
     entry: { content, at_ms },
     email,
   } = row;
   const failure = row.failures?.at(-1);
   const names = useNames();
+  const translates = useEntryTranslation(row.entry, inherited);
   const Editor = use(MessageEditorSlot);
   const [isEditing, setEditing] = useState(false);
   const name = authorName(row, names, { customer, channel });
@@ -234,7 +246,7 @@ export function Message({ row, author, tone, customer, channel, receipt, isEmail
         isExternal={tone === "incoming" || tone === "thirdParty"}
         foldsQuotes={channel === "email" && tone === "incoming"}
         hasMentions={tone === "note"}
-        translates={translates && content.kind === "message" && !row.details}
+        translates={!row.details && translates}
       />
     );
   return (
@@ -253,6 +265,7 @@ export function Message({ row, author, tone, customer, channel, receipt, isEmail
             <MessageActions
               row={row}
               tone={tone}
+              translates={translates}
               isEmailed={isEmailed || Boolean(email)}
               onEdit={Editor && (() => setEditing(true))}
             />

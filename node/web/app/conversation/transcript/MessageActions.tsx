@@ -18,6 +18,7 @@ import { linkTo } from "./reveal";
 import { authorOf, isUnsent, type Tone } from "./rows";
 import { useSaveAsCanned } from "./saveAsCanned";
 import { useSplit } from "./split";
+import { type TranslationMode, useTranslateItem } from "./translation";
 import type { Row } from "./types";
 
 /** Returns whether an entry has text that the editor can show without loss. */
@@ -29,12 +30,13 @@ const isEditable = ({ content }: TranscriptEntry) =>
 interface MessageActionsProps {
   row: Row;
   tone: Tone;
+  translates: TranslationMode;
   isEmailed: boolean;
   onEdit?: () => void;
 }
 
 /** The menu of a message, note or file that is not an email. */
-export function MessageActions({ row, tone, isEmailed, onEdit }: MessageActionsProps) {
+export function MessageActions({ row, tone, translates, isEmailed, onEdit }: MessageActionsProps) {
   const { entry } = row;
   const author = authorOf(entry);
   const session = useSession();
@@ -50,6 +52,7 @@ export function MessageActions({ row, tone, isEmailed, onEdit }: MessageActionsP
   const saveAsCanned = useSaveAsCanned(row);
   const split = useSplit(row);
   const pinItem = usePinItem(row);
+  const translateItem = useTranslateItem(entry, translates);
   const { button, onOpenChange, quote } = useQuote(entry.conversation);
   // A note must not reach the customer by one click, and only a screen with a composer offers Edit.
   const isPublic = (tone === "incoming" || tone === "outgoing") && !isUnsent(row);
@@ -84,6 +87,7 @@ export function MessageActions({ row, tone, isEmailed, onEdit }: MessageActionsP
               {t("conversation.quoteReply")}
             </MenuItem>
           )}
+          {!isUnsent(row) && translateItem}
           {pinItem}
           {!isUnsent(row) && saveAsCanned}
           {isOwn && canRecall && onEdit && isEditable(entry) && (

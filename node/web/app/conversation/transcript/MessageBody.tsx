@@ -5,15 +5,16 @@ import { memo, type ReactNode, Suspense } from "react";
 import { errorMessage, useDirectory } from "@/data";
 import { parseBody } from "@/data/body";
 import { describeCallMarker, describeJoinedMark } from "@/data/callMarker";
-import { language, t, withCatalogs } from "@/i18n";
+import { language, locale, t, withCatalogs } from "@/i18n";
 import { lazyPage } from "@/navigation/lazyPage";
-import { Badge, ErrorBoundary } from "@/ui";
+import { Badge, Button, ErrorBoundary } from "@/ui";
 import { translate } from "../queries";
 import { ConversationLink } from "./ConversationLink";
 import { mapUrl } from "./chat/model";
 import { ExternalLink, Markdown, PlainText, Reference } from "./Markdown";
 import styles from "./Message.module.css";
 import { splitQuoted } from "./quotes";
+import type { TranslationMode } from "./translation";
 
 const InteractiveContent = lazyPage(
   () => withCatalogs(import("./InteractiveContent"), "interactive"),
@@ -23,7 +24,7 @@ const InteractiveContent = lazyPage(
 let lastTranslation: Promise<unknown> = Promise.resolve();
 
 /** Translates one message at a time, so that opening a conversation does not flood the model. */
-function translateInTurn(text: string, signal: AbortSignal): Promise<string> {
+function translateInTurn(text: string, signal: AbortSignal): Promise<Schemas["Translation"]> {
   const result = lastTranslation.then(() => {
     signal.throwIfAborted();
     return translate(text, language);
@@ -42,25 +43,50 @@ export function Fold({ label, children }: { label: string; children: ReactNode }
   );
 }
 
-function Translated({ text, children }: { text: string; children: ReactNode }) {
-  const { data, error } = useQuery({
+const languageName = (code: string) => new Intl.DisplayNames(locale, { type: "language" }).of(code) ?? code;
+
+function Translated({ text, isRequested, children }: { text: string; isRequested: boolean; children: ReactNode }) {
+  const { data, error, isFetching, refetch } = useQuery({
     queryKey: ["translation", text],
     queryFn: ({ signal }) => translateInTurn(text, signal),
     staleTime: "static",
     gcTime: 1_800_000,
     retry: false,
   });
-  if (data && data !== text)
+  const source = data?.source_language;
+  if (data && data.text.trim() !== text.trim())
     return (
       <>
-        <PlainText text={data} />
-        <Fold label={t("conversation.original")}>{children}</Fold>
+        <PlainText text={data.text} />
+        <Fold
+          label={
+            source
+              ? t("conversation.translation.from", { language: languageName(source) })
+              : t("conversation.translation.done")
+          }
+        >
+          {children}
+        </Fold>
       </>
     );
+  const failure = error && !isFetching && (
+    <>
+      {errorMessage(error)}{" "}
+      <Button size="sm" variant="ghost" onPress={() => refetch()}>
+        {t("common.retry")}
+      </Button>
+    </>
+  );
   return (
     <>
       {children}
-      {error && <Fold label={t("conversation.notTranslated")}>{errorMessage(error)}</Fold>}
+      {isRequested ? (
+        <p className={styles.edited} role="status">
+          {failure || t(data ? "conversation.translation.unchanged" : "conversation.translation.pending")}
+        </p>
+      ) : (
+        failure && <Fold label={t("conversation.notTranslated")}>{failure}</Fold>
+      )}
     </>
   );
 }
@@ -84,7 +110,7 @@ interface MessageBodyProps {
   isExternal?: boolean;
   foldsQuotes?: boolean;
   hasMentions?: boolean;
-  translates?: boolean;
+  translates?: TranslationMode;
 }
 
 /** The content of a plain, Markdown or rich message. */
@@ -110,7 +136,13 @@ export const MessageBody = memo(function MessageBody({
   );
   return (
     <>
-      {translates && text && !parts.original ? <Translated text={text}>{content}</Translated> : content}
+      {translates && text && !parts.original ? (
+        <Translated text={text} isRequested={translates === "requested"}>
+          {content}
+        </Translated>
+      ) : (
+        content
+      )}
       {parts.original && (
         <Fold label={t("conversation.original")}>
           <PlainText text={parts.original} />

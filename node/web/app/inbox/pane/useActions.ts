@@ -16,6 +16,7 @@ import {
   Eye,
   Forward,
   Hourglass,
+  Languages,
   Link,
   LogOut,
   type LucideIcon,
@@ -48,6 +49,7 @@ import { waitForSends } from "@/conversation/drafts/pending";
 import { setFollowing, useIsFollowing } from "@/conversation/following";
 import { attempt, finishWrapUp, resolve, supervise, TO_TRASH, updateWithUndo } from "@/conversation/operations";
 import { useChannelAccounts, useQueueResources } from "@/conversation/queries";
+import { useConversationTranslation, useTranslator } from "@/conversation/transcript/translation";
 import { setUnread, useKeptUnread } from "@/conversation/unread";
 import { command, updateConversation, useCan, useSession, useTranscripts } from "@/data";
 import { isMessageKey, t } from "@/i18n";
@@ -107,6 +109,8 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
   const { canUpdate, canSupervise, isHost, role } = access;
   const isFollowing = useIsFollowing(conversation);
   const isStarred = useIsStarred(conversation);
+  const translator = useTranslator();
+  const isTranslated = Boolean(useConversationTranslation(current));
   const isResolved = status === "resolved";
   const canWork = canUpdate && !isResolved;
   const isKeptUnread = useKeptUnread((kept) => kept[conversation] !== undefined);
@@ -196,6 +200,10 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
         ? action("unfollow", BellOff, () => setFollowing(conversation, false))
         : action("follow", Bell, () => setFollowing(conversation, true)),
       action("find", Search, "find", "shift+f"),
+      translator &&
+        action(isTranslated ? "untranslate" : "translate", Languages, () =>
+          translator.setConversation(conversation, !isTranslated),
+        ),
       action("copyLink", Link, copyLink),
       canUpdate && accounts.some(({ email }) => email) && action("emailTranscript", Mail, "emailTranscript"),
       action("print", Printer, () => printPage()),

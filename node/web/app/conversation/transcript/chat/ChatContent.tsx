@@ -9,6 +9,7 @@ import { sequence } from "../Markdown";
 import { Fold, MessageBody } from "../MessageBody";
 import { RevealMessage } from "../reveal";
 import transcript from "../Transcript.module.css";
+import type { TranslationMode } from "../translation";
 import type { ChannelEvent, Row } from "../types";
 import styles from "./Chat.module.css";
 import { Item, ReferralCard } from "./Items";
@@ -64,7 +65,7 @@ function MediaFile({ media: { kind, name, stored, failure } }: { media: Media })
   );
 }
 
-function Content({ version: { text, items, media }, translates }: { version: Version; translates?: boolean }) {
+function Content({ version: { text, items, media }, translates }: { version: Version; translates?: TranslationMode }) {
   return (
     <>
       {media.map((one) => (
@@ -88,7 +89,7 @@ const renderEarlier = (version: Version) => (
 );
 
 /** The content of a message that has details from its messaging service, or that was edited or deleted there. */
-export function ChatContent({ row, translates, ...conversation }: Names & { row: Row; translates: boolean }) {
+export function ChatContent({ row, translates, ...conversation }: Names & { row: Row; translates: TranslationMode }) {
   if (isErased(row))
     return (
       <p className={styles.mark}>

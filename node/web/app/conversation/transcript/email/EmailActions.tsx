@@ -20,6 +20,7 @@ import { linkTo } from "../reveal";
 import { authorOf, fileEntryOf, toneOf } from "../rows";
 import { useSaveAsCanned } from "../saveAsCanned";
 import { useSplit } from "../split";
+import { type TranslationMode, useTranslateItem } from "../translation";
 import type { EmailRow } from "../types";
 import styles from "./Email.module.css";
 import { HeadersDialog } from "./HeadersDialog";
@@ -41,12 +42,13 @@ function useAnswers({ entry, email }: EmailRow): EmailAction[] {
 interface EmailActionsProps {
   row: EmailRow;
   text: string;
+  translates: TranslationMode;
   /** Absent if the email has no HTML. */
   format?: { isPlain: boolean; toggle: () => void };
 }
 
 /** The buttons and the menu in an email's header. */
-export function EmailActions({ row, text, format }: EmailActionsProps) {
+export function EmailActions({ row, text, translates, format }: EmailActionsProps) {
   const { entry, email, files = [] } = row;
   // The dialog tells a user without the permission whom to ask.
   const canRedact = useCan("data:erase", "conversations:handle", "conversations:write");
@@ -58,6 +60,7 @@ export function EmailActions({ row, text, format }: EmailActionsProps) {
   const saveAsCanned = useSaveAsCanned(row);
   const split = useSplit(row);
   const pinItem = usePinItem(row);
+  const translateItem = useTranslateItem(entry, translates);
   const { button, onOpenChange, quote } = useQuote(entry.conversation);
   const [showsHeaders, setShowsHeaders] = useState(false);
   const answer = (action: EmailAction) =>
@@ -104,6 +107,7 @@ export function EmailActions({ row, text, format }: EmailActionsProps) {
               {t("conversation.copyMessageLink")}
             </MenuItem>
           )}
+          {text && translateItem}
           {pinItem}
           {saveAsCanned}
           {split.item}

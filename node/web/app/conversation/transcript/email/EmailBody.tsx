@@ -6,6 +6,7 @@ import { ErrorState, formatBytes, IconButton, SkeletonRows, Spinner, usePrintJob
 import { Attachment, downloadFile } from "../Attachment";
 import { InlineImages } from "../Markdown";
 import { MessageBody } from "../MessageBody";
+import type { TranslationMode } from "../translation";
 import styles from "./Email.module.css";
 import { Recipients, Sender, withoutBidi } from "./Envelope";
 import { HtmlBody } from "./HtmlBody";
@@ -90,7 +91,7 @@ interface EmailBodyProps {
   sender: string;
   isOutbound?: boolean;
   foldsQuotes?: boolean;
-  translates?: boolean;
+  translates?: TranslationMode;
 }
 
 /** The HTML of an email, or else its text, followed by its attachments. */

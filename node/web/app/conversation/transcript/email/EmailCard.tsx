@@ -8,6 +8,7 @@ import { Avatar, Badge, Banner, Button, PrintNote, useNow, usePrintJob } from "@
 import { withoutMarkup } from "../Markdown";
 import { quoteMatters } from "../quotes";
 import { authorOf, fileEntryOf, type Tone } from "../rows";
+import type { TranslationMode } from "../translation";
 import type { EmailRow, Row } from "../types";
 import styles from "./Email.module.css";
 import { DeliveryFailure, EmailActions } from "./EmailActions";
@@ -105,7 +106,7 @@ interface EmailCardProps {
   name: string;
   time: ReactNode;
   receipt: ReactNode;
-  translates: boolean;
+  translates: TranslationMode;
 }
 
 /** An inbound or outbound email with its headers, attachments and delivery state. */
@@ -117,8 +118,9 @@ export function EmailCard({ row: received, tone, name, time, receipt, translates
   const isSubdued = isSystem || email.automatic === "auto-reply";
   const isPrinting = usePrintJob(Boolean);
   const [isOpen, setOpen] = useState(!isSubdued);
-  const isExpanded = isOpen || isPrinting;
-  const [prefersPlain, setPrefersPlain] = useState<boolean>();
+  const isExpanded = isOpen || isPrinting || translates === "requested";
+  // Only plain text is translated, so a change of `translates` overrides the chosen format.
+  const [chosen, choose] = useState<{ isPlain: boolean; translates: TranslationMode }>();
   const { ref, isNear } = useIsNear();
   const content = useEmailContent(row, isPrinting || (isNear && isOpen));
   const conversationSubject = useConversation(entry.conversation).data?.subject;
@@ -128,7 +130,7 @@ export function EmailCard({ row: received, tone, name, time, receipt, translates
   const stored = "body" in entry.content ? entry.content.body : undefined;
   const fullText = (email.truncated && content.data?.text) || stored?.text || "";
   const text = fullText === NO_TEXT ? "" : serverNote(fullText);
-  const isPlain = prefersPlain ?? translates;
+  const isPlain = chosen && chosen.translates === translates ? chosen.isPlain : Boolean(translates);
   const isRelayed = email.on_behalf_of && email.on_behalf_of.reason !== "list";
   const foldsQuotes = useMemo(() => !isRelayed && !quoteMatters(email.subject, text), [isRelayed, email.subject, text]);
   const isSide = email.side != null;
@@ -161,7 +163,8 @@ export function EmailCard({ row: received, tone, name, time, receipt, translates
         <EmailActions
           row={row}
           text={text}
-          format={content.data?.html ? { isPlain, toggle: () => setPrefersPlain(!isPlain) } : undefined}
+          translates={translates}
+          format={content.data?.html ? { isPlain, toggle: () => choose({ isPlain: !isPlain, translates }) } : undefined}
         />
         <Recipients email={email} />
       </div>

@@ -1,6 +1,8 @@
-//! A stand-in for a language model, so that the demo's AI agent works offline. It follows a few keywords and quotes its
-//! sources. The search, the checks, the tools and the handoff are the server's own.
+//! A stand-in for a language model, so that the demo's AI agent and assistant work offline. It follows a few keywords,
+//! quotes its sources and refuses everything else. The search, the checks, the tools and the handoff are the server's own.
 
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use axum::Json;
@@ -9,16 +11,81 @@ use serde_json::{Value, json};
 /// A real model takes a moment too, and it leaves time to kill the leader in the middle of a turn.
 const RESPONSE_TIME: Duration = Duration::from_millis(700);
 
+const CANNOT_TRANSLATE: &str =
+    "The demo's script translates only the demo's sample messages. Other text needs a real AI provider.";
+const CANNOT_ANSWER: &str = "The demo's script cannot do this. It needs a real AI provider.";
+
+/// The English for each sample message, by the English name of the message's language.
+static TRANSLATIONS: LazyLock<BTreeMap<String, BTreeMap<String, String>>> =
+    LazyLock::new(|| toml::from_str(include_str!("shop/translations.toml")).expect("the tests parse this file"));
+
 /// Serves `/chat/completions`.
 pub(super) async fn complete(Json(request): Json<Value>) -> Json<Value> {
     tokio::time::sleep(RESPONSE_TIME).await;
-    let context = request["messages"][1]["content"].as_str().unwrap_or_default();
-    let context: Value = serde_json::from_str(context).unwrap_or_default();
-    let content = match request.get("response_format") {
-        Some(_) => json!({ "step": next_step(&context) }).to_string(),
-        None => summary(&context),
+    let messages = &request["messages"];
+    let has_schema = request.get("response_format").is_some();
+    let message = match respond(text(&messages[0]["content"]), text(&messages[1]["content"]), has_schema) {
+        Ok(content) => json!({ "content": content }),
+        Err(refusal) => json!({ "content": null, "refusal": refusal }),
     };
-    Json(json!({ "choices": [{ "message": { "content": content } }] }))
+    Json(json!({ "choices": [{ "message": message }] }))
+}
+
+/// Returns the answer to one of the server's prompts, or the reason for having none.
+fn respond(task: &str, input: &str, has_schema: bool) -> Result<String, &'static str> {
+    if let Some(target) = task.strip_prefix("Translate the user's text into ") {
+        return translate(input.trim(), target.split('.').next().unwrap_or_default()).ok_or(CANNOT_TRANSLATE);
+    }
+    // Only the AI agent sends JSON.
+    let context: Value = serde_json::from_str(input).unwrap_or_default();
+    let answer = match (context.is_object(), has_schema) {
+        (true, true) => Some(json!({ "step": next_step(&context) }).to_string()),
+        (true, false) => Some(summary(&context)),
+        (false, false) if task.starts_with("Summarize") => summarize_transcript(input),
+        (false, false) => suggest_reply(input),
+        (false, true) => None,
+    };
+    answer.ok_or(CANNOT_ANSWER)
+}
+
+fn translate(message: &str, target: &str) -> Option<String> {
+    let convert = |from: &str, to: &str| {
+        let Some((before, after)) = from.split_once("{order}") else {
+            return (from == message).then(|| to.to_owned());
+        };
+        let order: u32 = message.strip_prefix(before)?.strip_suffix(after)?.parse().ok()?;
+        Some(to.replace("{order}", &order.to_string()))
+    };
+    if target == "English" {
+        let mut pairs = TRANSLATIONS.values().flatten();
+        pairs.find_map(|(foreign, english)| convert(foreign, english))
+    } else {
+        let mut pairs = TRANSLATIONS.get(target)?.iter();
+        pairs.find_map(|(foreign, english)| convert(english, foreign))
+    }
+}
+
+/// Quotes the customer's first message and the last reply.
+fn summarize_transcript(input: &str) -> Option<String> {
+    let transcript = input.rsplit_once("\n\n")?.0;
+    let quote = |rest: &str, other_speaker: &str| {
+        let message = rest.split(other_speaker).next().unwrap_or_default();
+        let words = Vec::from_iter(message.split_whitespace()).join(" ");
+        translate(&words, "English").unwrap_or(words)
+    };
+    let (customer, agent) = ("\nCustomer: ", "\nAgent: ");
+    let question = quote(transcript.split(customer).nth(1)?, agent);
+    let outcome = match transcript.rsplit_once(agent) {
+        Some((_, rest)) => format!("The last reply was “{}”", quote(rest, customer)),
+        None => "There is no reply yet.".to_owned(),
+    };
+    Some(format!("The customer wrote “{question}” {outcome}"))
+}
+
+/// Quotes the best article, which the prompt lists first.
+fn suggest_reply(input: &str) -> Option<String> {
+    let (_title, passage) = input.strip_prefix("Articles:\n")?.lines().next()?.split_once(": ")?;
+    Some(format!("Thank you for your message. {passage}"))
 }
 
 fn items(list: &Value) -> impl DoubleEndedIterator<Item = &Value> {
@@ -73,5 +140,61 @@ fn next_step(context: &Value) -> Value {
         Some(article) => answer(article, text(&article["content"])),
         None if message.starts_with("thank") => json!({ "action": "resolve" }),
         None => handoff,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::STORIES;
+
+    fn translation(message: &str, language: &str) -> Result<String, &'static str> {
+        let task = format!("Translate the user's text into {language}. Do not answer it.");
+        respond(&task, message, false)
+    }
+
+    #[test]
+    fn every_foreign_sample_message_has_a_translation() {
+        let random = &mut rand::rng();
+        let mut messages = Vec::new();
+        for dialog in STORIES.dialogs.iter().filter(|dialog| dialog.language.is_some()) {
+            messages.extend(dialog.personalize(&dialog.choose_customer(random), random).turns);
+            messages.push(dialog.still_there().to_owned());
+        }
+        let japanese = STORIES.tickets.iter().filter(|ticket| !ticket.name.is_ascii());
+        messages.extend(japanese.flat_map(|ticket| ticket.turns.clone()));
+        for message in messages {
+            assert!(translation(&message, "English").is_ok(), "{message}");
+        }
+        assert_eq!(
+            translation("Please issue a receipt for order 41234.", "Japanese").unwrap(),
+            "注文番号 41234 の領収書を発行してください。"
+        );
+    }
+
+    #[test]
+    fn what_the_script_does_not_know_is_refused() {
+        assert_eq!(translation("Bonjour !", "English"), Err(CANNOT_TRANSLATE));
+        assert_eq!(translation("Ja, dreimal.", "Japanese"), Err(CANNOT_TRANSLATE));
+        assert_eq!(respond("Classify the message.", "Hello", true), Err(CANNOT_ANSWER));
+    }
+
+    #[test]
+    fn summaries_and_suggestions_quote_their_input() {
+        let chat = "\nCustomer: Hi,\n\nit leaks.\nAgent: Where?\nCustomer: The lid.\nAgent: We will replace it.\nCustomer: Good.";
+        assert_eq!(
+            respond(
+                "Summarize this.",
+                &format!("{chat}\n\nSummarize the conversation above."),
+                false
+            )
+            .unwrap(),
+            "The customer wrote “Hi, it leaks.” The last reply was “We will replace it.”"
+        );
+        let prompt = format!("Articles:\nDamage: We replace it.\nReturns: Within 30 days.\n\nConversation:{chat}");
+        assert_eq!(
+            respond("You are a support agent.", &prompt, false).unwrap(),
+            "Thank you for your message. We replace it."
+        );
     }
 }

@@ -103,9 +103,10 @@ test("notifications report offline mentions, assignments and missed offers", asy
   await expect(ui.status).toHaveText("Offline");
   await sue.update(email.id, { assignee: await mia.id() });
   await ui.bell.click();
-  await expect(ui.notifications).toContainText(/A conversation was assigned to you#1 · Paula Marsh/);
+  await expect(ui.notifications).toContainText(/Sue Okafor assigned a conversation to you#1 · Paula Marsh/);
   await sue.update(email.id, { assignee: await ken.id() });
   await expect(ui.notifications).toContainText("Paula Marsh is no longer assigned to you");
+  await expect(ui.notifications).toContainText(/Sue Okafor assigned it to Ken Sato/);
   await mia.goOnline();
   const chat = await workspace.chat("Ann Lee", "Hello?");
   await expect(ui.notifications).toContainText("You missed a conversation with Ann Lee");

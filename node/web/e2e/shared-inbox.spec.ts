@@ -1,4 +1,5 @@
 import { checkScreen, expect, type Schemas, test } from "./support";
+import { agentControls } from "./support/agent";
 import { agentInbox } from "./support/inbox";
 import { dashboard } from "./support/live";
 import { controls } from "./support/settings";
@@ -34,6 +35,24 @@ test("an agent takes over a colleague's chat and replies", async ({ workspace, m
   await expect(ui.button("End chat")).toBeVisible();
   await ui.send("Mia here.");
   await expect.poll(chat.messages).toContain("Mia here.");
+  await expect(ui.log).toContainText("Mia Berg took this conversation");
+
+  const { status } = agentControls(ui.page);
+  await expect(status).toHaveText("Busy");
+  await mia.update(chat.id, { assignee: await ken.id() });
+  await expect(ui.log).toContainText("Mia Berg assigned this to Ken Sato");
+  await expect(status).toHaveText("Offline");
+});
+
+test("an agent reopens a colleague's conversation and replies at once", async ({ workspace, mia, ken, open }) => {
+  const email = await workspace.email(MATCHA);
+  await ken.update(email.id, { assignee: await ken.id() });
+  await ken.update(email.id, { status: "resolved" });
+  const ui = agentInbox(await open(mia, email.path));
+  await ui.button("Reopen").click();
+  await expect(ui.log.getByText("Conversation reopened")).toBeVisible();
+  await expect(ui.pane.getByRole("tab", { name: "Reply" })).toHaveAttribute("aria-selected", "true");
+  expect(await mia.conversation(email.id)).toMatchObject({ status: "open", assignee: await mia.id() });
 });
 
 test("an agent triages a waiting chat without taking it", async ({ workspace, mia, rio, open }) => {

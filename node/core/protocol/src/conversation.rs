@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use routing::command::factor::Factor;
 use routing::command::{Body, Principal, Reader, Role};
 use routing::conversation::channels::UNCONFIRMED;
 use routing::conversation::quarantine::QuarantineReason;
@@ -565,6 +566,10 @@ pub struct Conversation {
     /// The display name of `assignee`. Absent if the agent no longer exists. Visible only to staff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub assignee_name: Option<String>,
+    /// The name of the member or API key that made the latest assignment or transfer, or `Automation` for a rule. Absent
+    /// if routing chose the agent. Visible only to staff.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub assigned_by: Option<String>,
     /// The name of the team that is responsible for the conversation. Visible only to staff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub team: Option<String>,
@@ -808,6 +813,9 @@ impl Conversation {
             status: staff.then_some(view.status),
             assignee: view.assignee,
             assignee_name: None,
+            assigned_by: (view.explanation.as_deref().filter(|_| staff))
+                .and_then(|why| Factor::assigner(&why.tie_break))
+                .map(|name| name.strip_prefix(API_KEY_PREFIX).unwrap_or(name).to_owned()),
             team: view.team.clone(),
             live: staff.then_some(view.live),
             spam: staff.then_some(view.spam),

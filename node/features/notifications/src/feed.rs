@@ -16,7 +16,7 @@ use routing::event::feed::FeedItem;
 use routing::event::{ConversationChange, ConversationView, Entry, EntryKind, Phase};
 use routing::helpdesk::FieldChange;
 use routing::ids::{AgentId, ConversationId, Millis, TenantId};
-use routing::platform::automation::RunRecord;
+use routing::platform::automation::{ACTOR, RunRecord};
 use routing::sla::SlaAlert;
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
@@ -300,7 +300,14 @@ impl<'a> Follower<'a> {
                 self.on_rule(run, entry, &view).await?;
             }
             EntryKind::Joined { agent } if self.is_news(*agent, &view) => {
-                self.intake.add(*agent, item(Kind::Assigned)).await?;
+                let mut assigned = item(Kind::Assigned);
+                let why = view.explanation.as_deref().filter(|_| view.assignee == Some(*agent));
+                match why.and_then(|why| Factor::assigner(&why.tie_break)) {
+                    Some(ACTOR) => ACTOR.clone_into(&mut assigned.reference),
+                    Some(name) => assigned.by = Box::pin(self.intake.roster.named(name)).await?,
+                    None => {}
+                }
+                self.intake.add(*agent, assigned).await?;
             }
             // A message that ends a snooze is announced as a reply.
             EntryKind::Updated {

@@ -15,6 +15,7 @@ use routing::command::{Author, Principal, Reader, Value};
 use routing::event::{ConversationView, Entry, EntryKind, Phase};
 use routing::helpdesk::ConversationStatus;
 use routing::ids::{AgentId, ConversationId, Millis, TenantId};
+use routing::platform::automation::ACTOR;
 use routing::view::Mention;
 use runtime::problem::Problem;
 
@@ -154,9 +155,11 @@ impl Member {
             None if item.kind == Kind::Reply => customer.or_else(|| Some(text(language, "customer"))),
             None => None,
         };
-        let key = match item.kind == Kind::Offer && view.is_some_and(|view| view.channel.is_spoken()) {
-            true => serde_json::json!("offer.call"),
-            false => serde_json::json!(item.kind),
+        let key = match item.kind {
+            Kind::Offer if view.is_some_and(|view| view.channel.is_spoken()) => serde_json::json!("offer.call"),
+            Kind::Assigned if name.is_some() => serde_json::json!("assigned.by"),
+            Kind::Assigned if item.reference == ACTOR => serde_json::json!("assigned.rule"),
+            kind => serde_json::json!(kind),
         };
         let title = text(language, key.as_str().unwrap_or_default());
         let title = title.replace("{name}", &name.unwrap_or_else(|| text(language, "someone")));

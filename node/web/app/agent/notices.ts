@@ -2,12 +2,14 @@ import { Emitter, readStored, type ServerFrame, writeStored } from "@kaiwa/sdk";
 import { create } from "zustand";
 import {
   type AgentState,
+  api,
   customerName,
   getConversation,
   getSession,
   onAgentFrame,
   serverNow,
   storageKey,
+  unwrap,
   useAgentState,
 } from "@/data";
 import { isMessageKey, t } from "@/i18n";
@@ -73,6 +75,15 @@ export function reportNotSent(conversation: string, detail: string): void {
 const notSentTitle = (conversation: string) =>
   t("agent.notice.sendFailed", { name: nameIn(useAgentState.getState(), conversation) });
 
+/** Says who reassigned a conversation, if the user can still read it. The frame does not say. */
+async function describeReassignment(conversation: string): Promise<string | undefined> {
+  const request = api.GET("/v1/conversations/{conversation}", { params: { path: { conversation } } });
+  const now = await unwrap(request).catch(() => undefined);
+  const [by, name] = [now?.assigned_by, now?.assignee_name];
+  if (!by || !name || now?.assignee === getSession().agent) return undefined;
+  return t(by === name ? "agent.notice.takenOver" : "agent.notice.reassignedBy", { by, name });
+}
+
 function report(frame: Extract<ServerFrame, { agent_seq: number }>, before: AgentState): void {
   const conversation = "conversation" in frame ? frame.conversation : "";
   const name = nameIn(before, conversation);
@@ -88,7 +99,10 @@ function report(frame: Extract<ServerFrame, { agent_seq: number }>, before: Agen
     )
       return;
     const reason = `agent.notice.reason.${frame.reason}`;
-    add("unassigned", t("agent.notice.unassigned", { name }), { detail: isMessageKey(reason) ? t(reason) : undefined });
+    const notify = (detail = isMessageKey(reason) ? t(reason) : undefined) =>
+      add("unassigned", t("agent.notice.unassigned", { name }), { detail });
+    if (frame.reason === "reassigned") void describeReassignment(conversation).then(notify);
+    else notify();
   } else if (frame.type === "left_as") {
     if (frame.reason === "removed") add("unassigned", t("agent.notice.removed", { name }));
   } else if (frame.type === "presence" || frame.type === "snapshot") {

@@ -10,6 +10,7 @@ import { markNoticesRead, type Notice, noticeAdded, restoreNotices, useNotices }
 import { markRead, notificationAdded, type StaffNotification, useUnread, watchNotifications } from "./notifications";
 import { trackOwnChanges } from "./ownChanges";
 import { setStatus } from "./status";
+import { endTemporaryStatus } from "./temporaryStatus";
 
 /** Older events are being caught up on, and make no sound. */
 const FRESH_MS = 15_000;
@@ -112,6 +113,7 @@ export function useAttention(open: Open): void {
     const stops = [
       trackOwnChanges(),
       watchNotifications(),
+      onFrame(endTemporaryStatus),
       notificationAdded.subscribe((notification) => announceNotification(notification, go)),
       () => navigator.serviceWorker?.removeEventListener("message", onMessage),
       noticeAdded.subscribe((notice) => announceNotice(notice, open)),

@@ -1,24 +1,10 @@
 import type { Conversation, ConversationUpdate } from "@kaiwa/sdk";
 import { BUSY } from "@/agent/status";
-import {
-  command,
-  conversationQuery,
-  getConversation,
-  getSession,
-  queryClient,
-  updateConversation,
-  useAgentState,
-} from "@/data";
+import { ensurePresence } from "@/agent/temporaryStatus";
+import { command, conversationQuery, getConversation, getSession, queryClient, updateConversation } from "@/data";
 import { t } from "@/i18n";
 import { toast } from "@/ui";
 import { accessTo } from "./access";
-
-/** Live work needs a presence. Away provides one without attracting offers. Returns whether it signed in. */
-export async function ensurePresence(reason: string): Promise<boolean> {
-  if (useAgentState.getState().presence !== "offline") return false;
-  await command({ type: "sign_in", presence: { state: "away", reason } });
-  return true;
-}
 
 /** Makes the user the assignee. Throws `already_assigned` if a colleague took an unassigned conversation first. */
 export async function claim(current: Conversation, update?: ConversationUpdate): Promise<void> {
@@ -31,6 +17,15 @@ export async function claim(current: Conversation, update?: ConversationUpdate):
   if (current.live && (await ensurePresence(BUSY.reason)))
     toast.success(t("agent.status.nowBusy"), { description: t("agent.status.nowBusy.detail") });
   await updateConversation(conversation, { ...update, assignee: getSession().agent, if_unassigned: !current.assignee });
+}
+
+/** Reopens a resolved conversation. A user who has to be its assignee in order to reply also takes it. */
+export async function reopenToReply(current: Conversation): Promise<void> {
+  const session = getSession();
+  const { canClaim, canReply, canTakeOver } = accessTo({ ...current, status: "open" }, session);
+  const takes = canReply ? canClaim && !session.permissions.includes("conversations:write") : canTakeOver;
+  await updateConversation(current.conversation, { status: "open", ...(takes && { assignee: session.agent }) });
+  if (takes) toast.success(t("conversation.done.reopenedAsOwn", { number: current.number }));
 }
 
 /** Replies that follow each other quickly wait for the same request, which keeps them in order. */

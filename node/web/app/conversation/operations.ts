@@ -1,7 +1,7 @@
 import type { Conversation, ConversationUpdate, Schemas } from "@kaiwa/sdk";
+import { ensurePresence } from "@/agent/temporaryStatus";
 import { api, command, errorMessage, getConversation, getSession, unwrap, updateConversation } from "@/data";
 import { toast } from "@/ui";
-import { ensurePresence } from "./claim";
 import { confirmationOf } from "./describeChange";
 import { waitForSends } from "./drafts/pending";
 import { finished } from "./finished";

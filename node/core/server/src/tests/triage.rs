@@ -126,7 +126,9 @@ async fn members_triage_unassigned_email_but_not_chats() {
         .ok();
 
     let pick = |agent| json!({"assignee": agent, "if_unassigned": true});
-    assert_eq!(patch(&rig, &id, &aiko, pick(AIKO)).await.ok()["assignee_name"], "aiko");
+    let picked = patch(&rig, &id, &aiko, pick(AIKO)).await.ok();
+    assert_eq!(picked["assignee_name"], "aiko");
+    assert_eq!(picked["assigned_by"], "aiko");
     assert_eq!(
         patch(&rig, &id, &bert, pick(BERT)).await.problem(),
         (409, "already_assigned")

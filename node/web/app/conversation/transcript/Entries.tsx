@@ -7,7 +7,7 @@ import { ErrorBoundary, ErrorState, formatDate, formatDay, PrintNote, SkeletonRo
 import { useChannelAccounts, useFollowUp } from "../queries";
 import { ConversationLink } from "./ConversationLink";
 import { ChatEvent } from "./chat";
-import { describeEvent } from "./events";
+import { actorName, describeEvent } from "./events";
 import { AudioNote, Message, Time } from "./Message";
 import {
   audioNote,
@@ -55,7 +55,8 @@ const Day = ({ at, isPrinted }: { at: number; isPrinted: boolean }) => (
   <p className={styles.day}>{(isPrinted ? formatDate : formatDay)(at)}</p>
 );
 
-type EntryProps = Row & Omit<ComponentProps<typeof Message>, "row" | "author" | "tone"> & { showsMerged: boolean };
+type EntryProps = Row &
+  Omit<ComponentProps<typeof Message>, "row" | "author" | "tone"> & { showsMerged: boolean; assignedBy?: string };
 
 // Rows are rebuilt for each new entry, but their fields keep their identity.
 const Entry = memo(function Entry({
@@ -65,6 +66,7 @@ const Entry = memo(function Entry({
   isEmailed,
   translates,
   showsMerged,
+  assignedBy,
   ...row
 }: EntryProps) {
   const names = useNames();
@@ -89,7 +91,7 @@ const Entry = memo(function Entry({
       ) : content.kind === "closed" && row.isSpam ? (
         t("conversation.event.closedAsSpam")
       ) : (
-        describeEvent(content, names)
+        describeEvent(content, names, row.cause ? actorName(row.cause, names, customer) : assignedBy)
       )}{" "}
       {content.kind === "split" && <SplitLink split={content} />}
       {content.kind === "referenced" && (
@@ -150,6 +152,9 @@ export function Entries({ conversation, rows: all }: { conversation: Conversatio
     rows.findLast(({ entry: { content } }) => content.kind === "merged" && content.conversation === id),
   );
   const customer = customerName(conversation);
+  // The conversation says who made its latest assignment. It can arrive before or after the entries.
+  const assignment = rows.findLast(({ entry }) => ["joined", "took_over"].includes(entry.content.kind))?.entry;
+  const isCurrent = assignment && "agent" in assignment.content && assignment.content.agent === conversation.assignee;
   const elements = new Map(
     rows.map((row, index) => [
       row,
@@ -162,6 +167,7 @@ export function Entries({ conversation, rows: all }: { conversation: Conversatio
           isEmailed={receipts[index] === "emailed"}
           channel={conversation.channel}
           translates={index >= rows.length - TRANSLATED_ROWS && translates}
+          assignedBy={(isCurrent && row.entry === assignment && conversation.assigned_by) || undefined}
           showsMerged={Boolean(merges?.includes(row))}
         />
       </ErrorBoundary>,

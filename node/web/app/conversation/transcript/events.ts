@@ -33,8 +33,19 @@ export function describeFailure({ why, unconfirmed }: Schemas["EntryContentUndel
   return why ? `${outcome}: ${serverText(why)}` : outcome;
 }
 
-function describeUpdate({ by, change }: Schemas["EntryContentUpdated"], names: Names): string {
-  const name = partyName(by, names);
+/** Returns the name of the person or rule behind a row's `cause`. */
+export function actorName(cause: EntryContent, names: Names, customer: string): string {
+  if (cause.kind === "automation" && !cause.is_macro) return t("conversation.automation.rule", { title: cause.title });
+  return cause.kind === "automation" || cause.kind === "updated" ? partyName(cause.by, names) : customer;
+}
+
+function describeAssignment(name: string, by?: string): string {
+  if (!by) return t("conversation.event.assigned", { name });
+  return t(by === name ? "conversation.event.by.claimed" : "conversation.event.by.assigned", { name, by });
+}
+
+function describeUpdate({ by, change }: Schemas["EntryContentUpdated"], names: Names, actor?: string): string {
+  const name = actor ?? partyName(by, names);
   switch (change.field) {
     case "priority":
       return t("conversation.event.priority", { name, value: priorityLabel(change.value) });
@@ -51,12 +62,12 @@ function describeUpdate({ by, change }: Schemas["EntryContentUpdated"], names: N
       return t(change.value ? "conversation.event.deleted" : "conversation.event.restored", { name });
     case "assignee":
       return change.value
-        ? t("conversation.event.assigned", { name: names.agentName(change.value) })
-        : t("conversation.unassigned");
+        ? describeAssignment(names.agentName(change.value), name)
+        : t("conversation.event.by.noAssignee", { by: name });
     case "snoozed_until_ms":
       return change.value
         ? t("conversation.event.snoozed", { name, time: formatDateTime(change.value) })
-        : t("conversation.event.woke");
+        : t(by.role === "system" ? "conversation.event.woke" : "conversation.event.by.woke", { by: name });
     default:
       return t("conversation.event.unknown");
   }
@@ -86,26 +97,32 @@ function describeAutomation({ title, is_macro, by, results }: Schemas["EntryCont
   return t("inbox.filter.chip", { label, value: outcomes.join(", ") });
 }
 
-/** Returns one line about an entry that is not a message. Kinds from a newer server get a generic line. */
-export function describeEvent(content: EntryContent, names: Names): string {
+/**
+ * Returns one line about an entry that is not a message. `by` is the person or rule that caused it, if that is known from
+ * elsewhere. Kinds from a newer server get a generic line.
+ */
+export function describeEvent(content: EntryContent, names: Names, by?: string): string {
   const name = "agent" in content && content.agent ? names.agentName(content.agent) : "";
   switch (content.kind) {
     case "joined":
-      return t("conversation.event.assigned", { name: names.member(content.agent)?.name ?? content.name ?? name });
+      return describeAssignment(names.member(content.agent)?.name ?? content.name ?? name, by);
     case "took_over":
-      return t("conversation.event.tookOver", { name });
+      return by && by !== name ? describeAssignment(name, by) : t("conversation.event.tookOver", { name });
     case "left":
-      return t("conversation.event.left", { name, reason: content.reason ?? "" });
+      return by && content.reason === "reassigned"
+        ? t("conversation.event.by.unassigned", { name, by })
+        : t("conversation.event.left", { name, reason: content.reason ?? "" });
     case "moved":
-      return t("conversation.event.moved", { queue: names.queueName(content.queue) });
+      return t(by ? "conversation.event.by.moved" : "conversation.event.moved", {
+        queue: names.queueName(content.queue),
+        by: by ?? "",
+      });
     case "paused":
-      return t("conversation.event.paused");
     case "resumed":
-      return t("conversation.event.resumed");
     case "closed":
-      return t(content.outcome.includes("abandoned") ? "conversation.event.abandoned" : "conversation.event.closed");
     case "reopened":
-      return t("conversation.event.reopened");
+      if (content.kind === "closed" && content.outcome.includes("abandoned")) return t("conversation.event.abandoned");
+      return by ? t(`conversation.event.by.${content.kind}`, { by }) : t(`conversation.event.${content.kind}`);
     case "participant_joined":
       return t("conversation.event.joined", { name, role: content.as_role });
     case "participant_left":
@@ -167,7 +184,7 @@ export function describeEvent(content: EntryContent, names: Names): string {
     case "automation":
       return describeAutomation(content, names);
     case "updated":
-      return describeUpdate(content, names);
+      return describeUpdate(content, names, by);
     default:
       return t("conversation.event.unknown");
   }

@@ -43,7 +43,7 @@ import {
   UsersRound,
 } from "lucide-react";
 import { accessTo, isLive } from "@/conversation/access";
-import { claim } from "@/conversation/claim";
+import { claim, reopenToReply } from "@/conversation/claim";
 import type { DialogName } from "@/conversation/dialogs/ConversationDialog";
 import { waitForSends } from "@/conversation/drafts/pending";
 import { setFollowing, useIsFollowing } from "@/conversation/following";
@@ -157,7 +157,9 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
         !spam &&
         !quarantine &&
         !isCall &&
-        action(current.merged_into ? "unmerge" : "reopen", RotateCcw, reopen),
+        (current.merged_into
+          ? action("unmerge", RotateCcw, reopen)
+          : action("reopen", RotateCcw, () => reopenToReply(current))),
       canWork && status !== "open" && action(status === "snoozed" ? "unsnooze" : "markOpen", RotateCcw, reopen),
       canWork && status !== "pending" && action("pending", Hourglass, markPending, "w"),
       canWork && !isCall && action("snooze", AlarmClock, "snooze", "s"),

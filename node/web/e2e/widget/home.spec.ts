@@ -28,7 +28,7 @@ test("the home screen leads with search and conversations, and keeps the form fo
   await chat.launcher.click();
   await chat.shows(/We're online\s+We typically reply in under a minute/, "#contact");
   await expect(chat.firstMessage).toHaveCount(0);
-  await chat.shows(/Help articles\s+Returning an item/, "#articles");
+  await chat.shows(/Help articles\s+Browse all articles\s+Returning an item/, "#articles");
   await search.fill("return an item");
   await chat.shows("Suggested articles", "#articles");
   await page.locator("#articles summary").click();
@@ -89,6 +89,30 @@ test("a customer browses the categories without a published help center", async 
   await page.locator("#articles summary", { hasText: "Sencha" }).click();
   await chat.shows("Steep it for a minute.", "#articles");
   await checkPage(page, "home-categories");
+});
+
+test("an opened article scrolls into view", async ({ workspace, page, serve }) => {
+  const text = `Warm the pot.${"\\n\\nWait.".repeat(6)}\\n\\nPour the tea.`;
+  await workspace.load(`article = [{ name = "sencha", title = { en = "Sencha" }, text = { en = "${text}" } }]`);
+  const chat = await CustomerChat.visit(page, await serve(() => shopPage(workspace)));
+  await chat.launcher.click();
+  await expect(page.getByRole("button", { name: "Browse all articles" })).toBeInViewport({ ratio: 1 });
+  await page.locator("#articles summary", { hasText: "Sencha" }).click();
+  for (const line of ["Pour the tea.", "Warm the pot."]) await expect(page.getByText(line)).toBeInViewport();
+});
+
+test("the form focuses the message, and starts no chat without one", async ({ workspace, page, serve, mia }) => {
+  await workspace.load(`widget = [{ name = "named", origins = ["*"], fields = [{ name = "name" }] }]`);
+  const chat = await CustomerChat.visit(page, await serve(() => shopPage(workspace, { widget: "named" })));
+  await chat.launcher.click();
+  await chat.openForm();
+  await expect(chat.firstMessage).toBeFocused();
+  await page.locator('#start-form [name="name"]').fill("Mara");
+  await page.keyboard.press("Enter");
+  await expect(chat.firstMessage).toBeFocused();
+  await page.keyboard.type("Do you ship to Austria?\n");
+  await chat.shows("Do you ship to Austria?", "#entries");
+  expect((await mia.conversation(await mia.accept())).attributes).toMatchObject({ name: "Mara" });
 });
 
 test("the home screen shows the agents who have a public profile, unless the widget hides them", async ({

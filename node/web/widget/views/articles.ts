@@ -17,6 +17,8 @@ const GREETING_LENGTH_MAX = 5;
 /** A longer question is left out rather than cut, because redaction would miss half a card number. */
 const QUESTION_LENGTH_MAX = 300;
 const REASON_LENGTH_MAX = 500;
+/** The height of the fading edge in `articles.css`. */
+const FADE_PX = 12;
 
 /** Searches for `text`. With `reportsFailure`, a search that finds nothing counts in the report of failed searches. */
 async function findArticles(http: RestClient, text: string, reportsFailure: boolean): Promise<{ articles: Article[] }> {
@@ -49,8 +51,24 @@ function reasonForm(messenger: Messenger, name: string): HTMLElement {
   return element;
 }
 
-const disclosure = (title: string, lang: string | undefined, ontoggle: () => unknown, ...content: HTMLElement[]) =>
-  h("details", { ontoggle }, h("summary", { lang }, h("span", {}, title), icon(ChevronDown)), ...content);
+/** Scrolls the home screen until it shows all of `element`, or its start. `scrollIntoView` could also move the host page. */
+function reveal(element: HTMLElement): void {
+  const scroller = element.closest(".home-content");
+  if (!scroller) return;
+  const [inner, outer] = [element.getBoundingClientRect(), scroller.getBoundingClientRect()];
+  scroller.scrollTop += Math.max(0, Math.min(inner.top - outer.top, inner.bottom + FADE_PX - outer.bottom));
+}
+
+/** Creates a section that calls `fill` when it opens, and then scrolls into view. */
+function disclosure(title: string, lang: string | undefined, fill: () => unknown, ...content: HTMLElement[]) {
+  const element = h("details", {}, h("summary", { lang }, h("span", {}, title), icon(ChevronDown)), ...content);
+  element.ontoggle = async () => {
+    if (!element.open) return;
+    await fill();
+    reveal(element);
+  };
+  return element;
+}
 
 /** Lists and searches help articles. Below the form that starts a chat, it suggests some for the draft. */
 export function articlesView(messenger: Messenger, signal: AbortSignal) {
@@ -126,7 +144,9 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
         vote.replaceChildren(t(helpful ? "articles.helpful" : "articles.unhelpful"));
         if (!helpful) {
           vote.append(h("button", { className: "chip", onclick: () => messenger.goHome(true) }, t("articles.chat")));
-          vote.after(reasonForm(messenger, name));
+          const reason = reasonForm(messenger, name);
+          vote.after(reason);
+          reveal(reason);
         }
         vote.focus();
       };
@@ -179,8 +199,10 @@ export function articlesView(messenger: Messenger, signal: AbortSignal) {
       results,
       articles.length > 0 && (text ? heading : browse),
       isUnmatched && h("p", { className: "muted" }, notice),
+      // The end of the featured articles is often out of view.
+      !text && http && all,
       ...articles.map(elementOf),
-      http && all,
+      text && http && all,
     );
     update();
   }

@@ -99,6 +99,8 @@ export function homeScreen(messenger: Messenger, signal: AbortSignal): Screen {
 
   async function start() {
     if (isConnecting) return;
+    // Enter in any field submits the form.
+    if (!draft.text.trim() && !draft.staged.length) return message.element.focus();
     isConnecting = true;
     messenger.notify();
     await options.ensureConnected?.();
@@ -110,7 +112,7 @@ export function homeScreen(messenger: Messenger, signal: AbortSignal): Screen {
   }
 
   const intro = h("div", { className: "intro" });
-  const team = teamView(messenger);
+  const teamOf = memo((_members: unknown) => teamView(messenger));
   const startForm = form(
     { id: "start-form", className: "card stack", "aria-label": t("start.heading") },
     start,
@@ -135,12 +137,8 @@ export function homeScreen(messenger: Messenger, signal: AbortSignal): Screen {
       });
   }
   const cards = h("div", { className: "cards stack" });
-  const hero = h(
-    "div",
-    { className: "hero" },
-    teamView(messenger),
-    h("p", { className: greeting.length > 60 ? "greeting long" : "greeting" }, greeting),
-  );
+  const hero = h("div", { className: "hero" });
+  const welcome = h("p", { className: greeting.length > 60 ? "greeting long" : "greeting" }, greeting);
   const newChat = h(
     "button",
     { id: "new-chat", className: "button primary", onclick: () => messenger.goHome(true) },
@@ -180,11 +178,14 @@ export function homeScreen(messenger: Messenger, signal: AbortSignal): Screen {
     back.hidden = !isWriting;
     const past = !history?.element.hidden && history?.element;
     const search = !articles?.isEmpty() && (articles?.element ?? placeholder);
+    // A team that was loaded while everyone was away must not appear to be online.
+    const team = (!staffed || messenger.settings?.availability.staffed) && teamOf(messenger.settings?.team);
     if (isWriting) {
       setChildren(intro, team, availability.element);
       // Articles go below the button, which must not move away under a finger.
       setChildren(cards, note, startForm, articles?.element);
     } else {
+      setChildren(hero, team, welcome);
       setChildren(contact, availability.element, newChat);
       if (chat?.hasOpenConversation || chat?.unread) setChildren(cards, past, search);
       else setChildren(cards, search, past);

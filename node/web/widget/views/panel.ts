@@ -87,7 +87,7 @@ export function panelView(messenger: Messenger) {
     // On a touch screen, focusing a field would cover half of the panel with the keyboard.
     const field = matchMedia("(pointer: coarse)").matches
       ? null
-      : page.querySelector<HTMLElement>("#text, #start-form .field > *, #new-chat");
+      : page.querySelector<HTMLElement>("#text, #start-form :invalid, #start-text, #new-chat");
     (field ?? panel).focus({ preventScroll: true });
   }
 
@@ -99,7 +99,7 @@ export function panelView(messenger: Messenger) {
     // Most visitors never open the panel, and should not pay for its elements and images.
     if (!isOpen && !scope) return;
     const hadFocus = panel.contains(root.activeElement);
-    const appearance = JSON.stringify([settings?.widget, settings?.logo_url, settings?.team]);
+    const appearance = JSON.stringify([settings?.widget, settings?.logo_url]);
     const id = chat?.current;
     const screen = screenFor(id && chat, id && conversation, id, locale, appearance, options.close);
     panel.setAttribute("aria-label", messenger.title);

@@ -191,6 +191,9 @@ async fn the_team_consists_of_chat_agents_with_a_public_profile() {
 
     set_name(AIKO, "Aiko S.").await;
     set_name(BERT, "In no queue").await;
+    // The test node reports every open queue as staffed.
+    assert_eq!(team("offline", false).await, Value::Null);
+    rig.post("/v1/me/sign-in", &agent("aiko"), json!({})).await.ok();
     let aiko = json!([{"agent": AIKO, "name": "Aiko S.", "bot": false}]);
     assert_eq!(team("shown", false).await, aiko);
     assert_eq!(team("hidden", true).await, Value::Null);

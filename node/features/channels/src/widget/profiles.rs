@@ -15,6 +15,7 @@ use policy::image::InlineImage;
 use protocol::access::Identity;
 use protocol::frames::web_chat;
 use routing::ids::{AgentId, QueueId, TenantId};
+use routing::view::Presence;
 use runtime::budgets::Budget;
 use runtime::cache::TtlCache;
 use runtime::problem::Problem;
@@ -91,12 +92,17 @@ impl Default for TeamCache {
 
 /// Returns the members of `queue` whom a widget shows to every visitor, those with a picture first.
 ///
-/// Only a profile that was filled in counts, because it was written for customers. Presence plays no part, so that
-/// nobody can tell from the widget when a person works.
+/// Only a profile that was filled in counts, because it was written for customers. While the queue `is_staffed`, the
+/// widget says that its team is online, so only those who are available count.
 ///
 /// # Errors
 /// Fails if the cluster is unavailable.
-pub(super) async fn team(state: &AppState, tenant: TenantId, queue: QueueId) -> Result<Vec<AgentProfile>, Problem> {
+pub(super) async fn team(
+    state: &AppState,
+    tenant: TenantId,
+    queue: QueueId,
+    is_staffed: bool,
+) -> Result<Vec<AgentProfile>, Problem> {
     let revision = state.records(tenant).revision(PROFILES).await?;
     let TeamCache(cache) = state.extension::<TeamCache>();
     let profiles = cache.get_or_load((tenant, revision), candidates(state, tenant)).await?;
@@ -105,8 +111,21 @@ pub(super) async fn team(state: &AppState, tenant: TenantId, queue: QueueId) -> 
         settings.is_some_and(|settings| settings.queues.contains_key(&queue) && settings.capacity.serves(&web_chat()))
             && !state.backend.metadata().is_disabled(tenant, agent)
     };
-    let shown = profiles.iter().filter(|profile| takes_chats(profile.agent));
-    Ok(shown.take(TEAM_MAX).cloned().collect())
+    let mut shown = Vec::new();
+    for profile in profiles.as_slice() {
+        if shown.len() == TEAM_MAX {
+            break;
+        }
+        if takes_chats(profile.agent) && (!is_staffed || is_available(state, tenant, profile.agent).await?) {
+            shown.push(profile.clone());
+        }
+    }
+    Ok(shown)
+}
+
+async fn is_available(state: &AppState, tenant: TenantId, agent: AgentId) -> Result<bool, Problem> {
+    let record = state.query(tenant, query::Agent(agent)).await?;
+    Ok(record.is_some_and(|record| record.presence == Presence::Available))
 }
 
 async fn candidates(state: &AppState, tenant: TenantId) -> Result<Arc<Vec<AgentProfile>>, Problem> {

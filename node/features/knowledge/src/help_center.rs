@@ -262,18 +262,21 @@ async fn page(state: &AppState, pages: Arc<Pages>, path: String, uri: Uri) -> Re
         if text.is_empty() {
             return Ok(Redirect::temporary(&pages.link("")).into_response());
         }
-        abuse::charge_address(Some(pages.tenant), Budget::Searches)?;
         let search = Search {
             limit: RESULTS_MAX,
             scope: Scope::Related,
             ..Search::new(&text, &pages.language)
         };
-        let hits = retrieval::search(state, pages.tenant, search).await?;
         if parameter(query.as_bytes(), "suggest").is_some() {
+            // Without a tenant, this is another allowance, so typing cannot use up that of submitted searches.
+            abuse::charge_address(None, Budget::Searches)?;
+            let hits = retrieval::suggest(state, tenant, search).await?;
             // An unfinished text is not a failed search.
             let links = RENDERING.run(tenant, move || pages.suggestions(&text, &hits)).await?;
             return Ok(Json(links).into_response());
         }
+        abuse::charge_address(Some(tenant), Budget::Searches)?;
+        let hits = retrieval::search(state, tenant, search).await?;
         let query = text.clone();
         let (html, has_failed) = RENDERING.run(tenant, move || pages.search(&query, &hits)).await??;
         failed_searches::note(state, tenant, None, &text, has_failed);

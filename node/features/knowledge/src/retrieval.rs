@@ -95,13 +95,38 @@ pub struct ArticleHit {
 /// # Errors
 /// Fails if the tenant's articles cannot be read, or with 503 `embeddings_unavailable` if the node is overloaded.
 pub async fn search(state: &AppState, tenant: TenantId, search: Search<'_>) -> Result<Vec<ArticleHit>, Problem> {
+    find(state, tenant, search, false).await
+}
+
+/// Like [`search`], for a text that is still being typed. It uses no model, and is left out of the search metrics.
+///
+/// # Errors
+/// Returns the errors of [`search`].
+pub(crate) async fn suggest(
+    state: &AppState,
+    tenant: TenantId,
+    search: Search<'_>,
+) -> Result<Vec<ArticleHit>, Problem> {
+    find(state, tenant, search, true).await
+}
+
+async fn find(
+    state: &AppState,
+    tenant: TenantId,
+    search: Search<'_>,
+    is_unfinished: bool,
+) -> Result<Vec<ArticleHit>, Problem> {
     let started = Instant::now();
     let snapshot = Box::pin(snapshot::current(state, tenant)).await?;
     if snapshot.articles.is_empty() || !search.text.contains(char::is_alphanumeric) {
         return Ok(Vec::new());
     }
     let threshold = Box::pin(search_settings::current(state, tenant)).await?.threshold();
-    let embedding = embed(state, tenant, &snapshot, search.text).await;
+    let embedding = if is_unfinished {
+        None
+    } else {
+        embed(state, tenant, &snapshot, search.text).await
+    };
     let mode = if embedding.is_some() { "hybrid" } else { "keyword" };
     let Search {
         internal, limit, scope, ..
@@ -123,6 +148,9 @@ pub async fn search(state: &AppState, tenant: TenantId, search: Search<'_>) -> R
         Vec::from_iter(matches.iter().map(|found| hit(&snapshot, found, threshold)))
     };
     let hits = Embedder::of(state).rank(rank).await?;
+    if is_unfinished {
+        return Ok(hits);
+    }
     let is_confident = hits.first().is_some_and(|best| best.confident);
     metrics::searched(
         mode,

@@ -2,6 +2,7 @@ use axum::Router;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use engine::http::client_address::ClientAddress;
+use runtime::budgets::{Budget, Consumer};
 use serde_json::json;
 use testing::{OWN_TENANT, TestNode, TestResponse};
 
@@ -334,4 +335,21 @@ async fn a_customer_browses_and_comments_on_only_public_articles() {
     assert_eq!(reasons(&node).await, ["No fees"]);
     let votes = admin(&node, "GET", "articles/votes?article=returns", None).await.ok();
     assert_eq!(votes["did_not_help"], 0);
+}
+
+#[tokio::test]
+async fn suggestions_leave_the_budget_of_searches_alone() {
+    let (node, site) = site().await;
+    let reader = Consumer {
+        address: "192.0.2.1".parse().unwrap(),
+        tenant: Some(OWN_TENANT),
+        visitor: None,
+    };
+    // This leaves one of the address's 600 searches.
+    node.state.budgets.charge(reader, Budget::Searches, 599).unwrap();
+    for query in std::iter::repeat_n("refund&suggest=", 50).chain(["refund"]) {
+        let mut request = TestNode::request("GET", &format!("/help/{OWN_TENANT}/en/search?q={query}"), None, None);
+        request.extensions_mut().insert(ClientAddress(reader.address));
+        assert_eq!(TestNode::send(&site, request).await.status, 200, "{query}");
+    }
 }

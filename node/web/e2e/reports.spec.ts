@@ -147,7 +147,7 @@ test("task 31: a team lead reports by agent, opens the conversations and exports
   });
 });
 
-test("later replies and the parts of handle time have tiles, and any metric can be charted", async ({
+test("later replies have a tile, the parts of handle time have columns, and any metric can be charted", async ({
   workspace,
   sue,
   mia,
@@ -161,9 +161,12 @@ test("later replies and the parts of handle time have tiles, and any metric can 
   await mia.close(chat.id);
   const page = await open(sue, "/reports/agents?period=today&columns=all");
   const reports = reportsPage(page);
-  for (const name of ["Next response time", "Talk time", "Hold time", "Wrap-up time"])
+  for (const name of ["Next response time", "Resolution time"])
     await expect(reports.tile(name).locator("strong")).toHaveText(/\d/);
-  expect(await reports.values("Mia Berg")).toMatchObject({ "Messages per conversation": "4" });
+  await expect(reports.tile("Talk time")).toHaveCount(0);
+  const values = await reports.values("Mia Berg");
+  for (const name of ["Talk time", "Hold time", "Wrap-up time"]) expect(values[name]).toMatch(/\d/);
+  expect(values).toMatchObject({ "Messages per conversation": "4" });
   await page.getByRole("button", { name: "Metric", exact: true }).click();
   await page.getByRole("menuitemradio", { name: "Messages per conversation" }).click();
   await expect(page.getByRole("figure", { name: "Messages per conversation" })).toBeVisible();

@@ -49,6 +49,7 @@ test("task 43: an administrator creates SLA policies, which also reach open conv
 test("an agent sees countdowns, warnings and breaches, and the customer sees none", async ({
   workspace,
   mia,
+  sue,
   open,
 }) => {
   await workspace.load(`
@@ -97,6 +98,10 @@ test("an agent sees countdowns, warnings and breaches, and the customer sees non
 
   expect(await chat.person.conversation(chat.id)).not.toHaveProperty("sla");
   expect((await chat.person.entries(chat.id)).map(({ content }) => content.kind)).not.toContain("sla");
+
+  const report = await open(sue, "/reports/sla?period=today&list=sla_breached");
+  await expect(reportsPage(report).sheet.getByRole("listitem")).toHaveText([/First response breached · Target: 1s/]);
+  await checkScreen(report, "sla-breaches");
 });
 
 test("the countdown stops when a reply removes the conversation from the list", async ({ workspace, mia, open }) => {

@@ -24,6 +24,7 @@ test("reports show each row's change and the busiest hour", async ({ workspace, 
   const reports = reportsPage(page);
   await expect(reports.row("refund").getByRole("cell").first()).toHaveText("3+50%");
   await expect(reports.table.getByRole("button", { name: "Hold time" })).toHaveCount(0);
+  await expect(reports.table.getByRole("button", { name: "Resolution time" })).toBeVisible();
   await checkScreen(page, "reports-tags");
   await reports.choose("Columns", "All columns");
   await expect(reports.table.getByRole("button", { name: "Hold time" })).toHaveCount(1);

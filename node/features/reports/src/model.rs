@@ -1,8 +1,11 @@
 //! The responses of the report routes.
 
+use std::collections::BTreeMap;
+
 use engine::measures::Measurement;
 use engine::query::ReportConversation;
 use policy::resources::ReportDimension;
+use protocol::sla::SlaProgress;
 use routing::ids::AgentId;
 use routing::view::Presence;
 use serde::Serialize;
@@ -139,6 +142,9 @@ pub(crate) struct ReportPoint {
 pub(crate) struct ReportConversationPage {
     /// The conversations.
     pub conversations: Vec<ReportConversation>,
+    /// The SLA of each conversation, by its ID. Present only for a metric of SLAs.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub slas: BTreeMap<String, SlaProgress>,
     /// The number of conversations on all pages. It is lower than in the report if the caller may not read them all.
     pub total: u64,
     /// The `cursor` of the next page, or `null` if this is the last one.

@@ -10,6 +10,7 @@ use engine::service::scope::search_scope;
 use engine::{AppState, query};
 use policy::resources::{Costs, ReportDimension, ReportKind};
 use protocol::access::{Identity, Permission};
+use protocol::sla::SlaProgress;
 use routing::ids::AgentId;
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
@@ -27,6 +28,7 @@ use crate::{layout, workload};
 /// The most revenue columns. Visitors can report orders in any currency.
 const CURRENCIES_MAX: usize = 30;
 const LIST_PAGE_MAX: usize = 100;
+const CONCURRENT_READS: usize = 10;
 /// The log version from which a filter can have alternatives. An earlier node would match no conversation.
 const ALTERNATIVES_SINCE: u16 = 2;
 /// The most values of one filter. Each is compared with every conversation of the period.
@@ -381,6 +383,7 @@ impl<'a> Report<'a> {
             .find(|measure| layout::key(measure) == params.metric);
         let measure =
             measure.ok_or_else(|| invalid("metric: this report has no such metric with a list of conversations"))?;
+        let is_of_slas = matches!(self.kind, ReportKind::Sla) || measure.metric == ReportMetric::SlaAttainment;
         let request = query::ListMeasured {
             selection: self.selection_at(params.position()).await?,
             measure,
@@ -391,11 +394,37 @@ impl<'a> Report<'a> {
             limit: page_limit(params.limit, LIST_PAGE_MAX)?,
         };
         let query::MeasuredPage { found, page } = self.state.query(self.identity.tenant, request).await?;
+        let slas = if is_of_slas {
+            self.slas(&found).await?
+        } else {
+            BTreeMap::new()
+        };
         Ok(ReportConversationPage {
             conversations: found,
+            slas,
             total: page.total,
             next_cursor: page.next,
             incomplete: page.incomplete,
         })
+    }
+
+    async fn slas(&self, listed: &[query::ReportConversation]) -> Result<BTreeMap<String, SlaProgress>, Problem> {
+        let mut slas = BTreeMap::new();
+        for chunk in listed.chunks(CONCURRENT_READS) {
+            let mut reads = Vec::new();
+            for conversation in chunk {
+                reads.push(
+                    self.state
+                        .query(self.identity.tenant, query::Conversation(conversation.id)),
+                );
+            }
+            let views = futures::future::try_join_all(reads).await?;
+            for view in views.into_iter().flatten() {
+                if let Some(sla) = view.sla.as_deref().and_then(SlaProgress::new) {
+                    slas.insert(view.conversation.to_string(), sla);
+                }
+            }
+        }
+        Ok(slas)
     }
 }

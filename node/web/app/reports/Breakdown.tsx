@@ -51,7 +51,7 @@ export function Breakdown({ summary }: { summary: Summary }) {
   const title = t("reports.breakdown");
   const isWide = metrics.length > COLUMNS_MAX && report !== "business";
   const showsAll = !isWide || search.get("columns") === "all";
-  const isMain = ({ key, headline }: Metric) => (CALL_METRICS.includes(key) ? query.channel === "voice" : headline);
+  const isMain = ({ key, headline }: Metric) => headline || (query.channel === "voice" && CALL_METRICS.includes(key));
   const columns = metrics.filter((metric) => showsAll || isMain(metric) || metric.key === sort);
 
   function heading(key: string, label: string, definition?: string) {

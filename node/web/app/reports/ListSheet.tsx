@@ -1,8 +1,9 @@
+import type { Schemas } from "@kaiwa/sdk";
 import { Check, X } from "lucide-react";
 import { type ReactNode, useState } from "react";
-import { useCan } from "@/data";
+import { serverNow, useCan } from "@/data";
 import { t } from "@/i18n";
-import { Badge, Banner, Select, Sheet, StatusBadge } from "@/ui";
+import { Badge, Banner, formatDuration, Select, Sheet, StatusBadge } from "@/ui";
 import { Answers, Scores } from "./Comments";
 import { ConversationList, type Listed } from "./ConversationList";
 import { DownloadConversations } from "./DownloadConversations";
@@ -89,6 +90,16 @@ function Intervals({ summary, metric }: ListProps) {
   );
 }
 
+/** Names a target that was breached, and how long it is overdue if it is still running. */
+function Breach({ target: { metric, status, target_ms, due_ms } }: { target: Schemas["SlaTarget"] }) {
+  const parts = [
+    t("reports.breach", { metric: t(`conversation.sla.${metric}`) }),
+    target_ms && t("reports.breach.target", { time: formatDuration(target_ms) }),
+    status === "breached" && due_ms && t("conversation.sla.overdue", { time: formatDuration(serverNow() - due_ms) }),
+  ];
+  return <p className={styles.breach}>{parts.filter(Boolean).join(" · ")}</p>;
+}
+
 function Conversations({ summary, metric }: ListProps) {
   const { report, timeZone } = useReportUrl();
   const readsAll = useCan("conversations:read");
@@ -118,13 +129,17 @@ function Conversations({ summary, metric }: ListProps) {
       </Badge>
     );
   }
-  const renderText = ({ title, comments }: Listed) =>
+  const slas = new Map(result.data?.pages.flatMap((page) => Object.entries(page.slas ?? {})));
+  const renderText = ({ id, title, comments }: Listed) =>
     isFeedback && Object.keys(comments).length ? (
       <Answers comments={comments} />
     ) : (
-      <p className="truncate">
-        <bdi>{title ?? t("reports.untitled")}</bdi>
-      </p>
+      <>
+        <p className="truncate">
+          <bdi>{title ?? t("reports.untitled")}</bdi>
+        </p>
+        {slas.get(id)?.targets.map((target) => target.breached > 0 && <Breach key={target.metric} target={target} />)}
+      </>
     );
 
   return (

@@ -171,6 +171,12 @@ async fn only_the_reply_of_a_person_restarts_a_periodic_update() {
     chat.update(json!({"status": "resolved"})).await;
     assert_eq!(chat.target().await, json!(["missed", null, 2, 1]));
     assert_eq!(chat.report("agent", "sla_periodic_update").await, json!({"aiko": 0.0}));
+    let list = chat.fixture.get("conversations?report=sla&metric=sla_breached").await;
+    let target = &list["slas"][&chat.id]["targets"][0];
+    assert_eq!(
+        json!([target["metric"], target["breached"]]),
+        json!(["periodic_update", 1])
+    );
 }
 
 #[tokio::test]

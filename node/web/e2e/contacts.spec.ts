@@ -41,7 +41,7 @@ test("task 24: an agent looks up, edits and creates a contact", async ({ workspa
   await expect(page.getByRole("dialog")).toBeHidden();
 
   await page.reload();
-  await expect(card(page)).toContainText(/Marsh-Ito.*Head buyer.*\+44 20 7946 0958Unverified.*Marsh Cafés.*Gold/);
+  await expect(card(page)).toContainText(/Marsh-Ito.*Head buyer.*\+44 20 7946 0958Set by staff.*Marsh Cafés.*Gold/);
   await expect(card(page).getByRole("img", { name: "Verified: Authenticated" })).toBeVisible();
   await expect(timeline(page)).toHaveText([/Cracked teapot.*two pieces/]);
   await button(page, "More actions").click();
@@ -65,6 +65,24 @@ test("task 24: an agent looks up, edits and creates a contact", async ({ workspa
   await page.getByRole("textbox", { name: "Email" }).fill("omar@example.org");
   await page.keyboard.press("Enter");
   await expect(page.getByRole("heading", { name: "Omar Aziz" })).toBeVisible();
+});
+
+test("a new contact joins the company of their email domain, and the list shows their tags", async ({
+  sue,
+  mia,
+  open,
+}) => {
+  await sue.post("/v1/companies", { name: "Linden Café", domains: ["lindencafe.example"] });
+  await mia.post("/v1/contacts", { fields: { name: "Ben Carter", job_title: "Buyer", tags: "VIP" } });
+  await expect.poll(() => mia.get("/v1/companies")).toMatchObject({ total: 1 });
+  const page = await open(mia, "/contacts");
+  await expect(page.getByRole("row", { name: "Ben Carter" }).getByText("VIP", { exact: true })).toBeVisible();
+  await checkScreen(page, "contacts-tags");
+  await button(page, "New contact").click();
+  await page.getByRole("textbox", { name: "Email" }).fill("Siobhan@LindenCafe.example");
+  await expect(page.getByRole("dialog").getByRole("button", { name: "Linden Café" })).toBeVisible();
+  await button(page, "Create").click();
+  await expect(card(page)).toContainText(/Set by staff.*Linden Café/);
 });
 
 test("B16: a name saved in the side panel renames the customer and is found", async ({ workspace, mia, open }) => {

@@ -11,7 +11,7 @@ import { CustomInput } from "./CustomInput";
 import { editableAddresses, fieldLabel } from "./display";
 import styles from "./Forms.module.css";
 import { customFields, parseValue } from "./fields";
-import { type CompanyRef, type Contact, refreshContacts, updateContact } from "./queries";
+import { type CompanyRef, type Contact, refreshContacts, updateContact, useCompanyOfEmail } from "./queries";
 import { TagsField } from "./TagFields";
 
 interface ContactDialogProps {
@@ -38,7 +38,10 @@ export function ContactDialog({ contact: current, onCreated, onClose }: ContactD
   const canCreateCompany = useCanInAllQueues("contacts:write");
   const verifies = useCanInAllQueues("contacts:merge");
   // A company without an ID is created on saving.
-  const [company, setCompany] = useState<CompanyRef | null | undefined>(contact?.company);
+  const [choice, setCompany] = useState<CompanyRef | null | undefined>(contact?.company ?? undefined);
+  const changes = addressChanges(addresses, rows);
+  const suggested = useCompanyOfEmail(changes.add_addresses.find(({ channel }) => channel === "email")?.address);
+  const company = choice === undefined ? suggested : choice;
 
   const stored = (name: string) => String((name === "name" ? contact?.name : contact?.fields[name]) ?? "");
   const bind = (name: string) => ({
@@ -82,9 +85,10 @@ export function ContactDialog({ contact: current, onCreated, onClose }: ContactD
             )
           : null;
     }
-    if (company?.company !== contact?.company?.company) fields.company_id = await companyId();
+    // Without an empty ID, a verified address would join the company that was declined.
+    const isDeclined = suggested && !company;
+    if (isDeclined || company?.company !== contact?.company?.company) fields.company_id = await companyId();
     if (isUnsubscribed !== wasUnsubscribed) fields.unsubscribed = isUnsubscribed;
-    const changes = addressChanges(addresses, rows);
     const hasChanges = changes.add_addresses.length + changes.remove_addresses.length > 0;
     for (const { field, value } of primaries) {
       if ((hasChanges || field in chosen) && value !== (contact?.fields[field] ?? null)) fields[field] = value;

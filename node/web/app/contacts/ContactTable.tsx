@@ -2,7 +2,7 @@ import type { Schemas } from "@kaiwa/sdk";
 import { Link } from "@tanstack/react-router";
 import type { ReactNode } from "react";
 import { t } from "@/i18n";
-import { Avatar, Checkbox, Identifier, RelativeTime, useIsPhone } from "@/ui";
+import { Avatar, Checkbox, Identifier, RelativeTime, Tag, useIsPhone } from "@/ui";
 import { contactDetail, contactName, emailOf, fieldText, phoneOf } from "./display";
 import { tagsOf } from "./fields";
 import styles from "./Lists.module.css";
@@ -63,12 +63,13 @@ export function ContactTable({ query, showsCompany, action, selection, empty }: 
             <Link to="/contacts/$id" params={{ id: contact.customer }}>
               <Identifier>{contactName(contact)}</Identifier>
             </Link>
-            <p className="truncate">
-              {isPhone ? (
-                <Identifier>{contactDetail(contact)}</Identifier>
-              ) : (
-                [fieldText(contact.fields.job_title), ...tagsOf(contact)].filter(Boolean).join(" · ")
-              )}
+            <p className={styles.inline}>
+              <span className="truncate">
+                {isPhone ? <Identifier>{contactDetail(contact)}</Identifier> : fieldText(contact.fields.job_title)}
+              </span>
+              {tagsOf(contact).map((tag) => (
+                <Tag key={tag}>{tag}</Tag>
+              ))}
             </p>
           </div>
         </div>

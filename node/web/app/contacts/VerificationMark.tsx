@@ -18,6 +18,10 @@ export function VerificationMark({
   if (!verification || (warningOnly && verification.verified)) return null;
   const state = t(verification.verified ? "contacts.verified" : "contacts.unverified");
   const label = `${state}: ${t(`contacts.source.${verification.source}`)}`;
+  // What staff entered has one label, although their role decides whether it is verified.
+  const byStaff = verification.source === "staff" && !compact && (
+    <Badge icon={verification.verified ? BadgeCheck : CircleAlert}>{t("contacts.source.staff")}</Badge>
+  );
   const warning = compact ? (
     <CircleAlert size={14} color="var(--warning-text)" />
   ) : (
@@ -25,7 +29,7 @@ export function VerificationMark({
   );
   return (
     <span role="img" aria-label={label} title={label} className={styles.mark}>
-      {verification.verified ? <BadgeCheck size={14} /> : warning}
+      {byStaff || (verification.verified ? <BadgeCheck size={14} /> : warning)}
     </span>
   );
 }

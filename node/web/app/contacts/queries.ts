@@ -154,6 +154,13 @@ export function useCompanies({ text = "", limit = 40, enabled }: ListOptions) {
   });
 }
 
+/** Returns the company that has the domain of an email address, among those that the user can see. */
+export function useCompanyOfEmail(address = ""): Company | undefined {
+  const domain = /@([^@]+\.[^@]+)$/.exec(address)?.[1];
+  const found = useCompanies({ text: domain, enabled: Boolean(domain) }).data?.pages[0]?.companies;
+  return domain ? found?.find(({ domains }) => domains.includes(domain)) : undefined;
+}
+
 /** Returns the other contacts that have, or claim to have, one of this contact's addresses. */
 export function useDuplicates(contact: Contact, caching?: typeof BESIDE_CONVERSATION): Contact[] {
   const addressesOf = ({ addresses, provided }: Contact) =>

@@ -31,11 +31,13 @@ function useMatches(text: string, known: Recipient[], chosen: Recipient[]) {
     allAddresses(contact).map(({ address, verification }) => ({
       name: contact.name,
       address,
-      isUnverified: !verification.verified,
+      caveat: verification.verified
+        ? undefined
+        : t(verification.source === "staff" ? "contacts.source.staff" : "contacts.unverified"),
     })),
   );
   // The results can still be those of earlier text.
-  return distinct<Recipient & { isUnverified?: boolean }>([...known, ...found])
+  return distinct<Recipient & { caveat?: string }>([...known, ...found])
     .filter((one) => query && isAddress(one.address) && contains(formatRecipient(one), query))
     .filter((one) => !chosen.some(({ address }) => isSameAddress(address, one.address)))
     .slice(0, SUGGESTIONS_MAX);
@@ -159,7 +161,7 @@ export function RecipientField({ label, value, onChange, known = [], autoFocus, 
             >
               {match.name && <strong className="truncate">{match.name}</strong>}
               <span className="truncate">{match.address}</span>
-              {match.isUnverified && <em>{t("contacts.unverified")}</em>}
+              {match.caveat && <em>{match.caveat}</em>}
             </button>
           ))}
         </div>

@@ -85,6 +85,36 @@ async fn a_lookup_falls_back_to_the_contacts_unverified_address() {
 }
 
 #[tokio::test]
+async fn an_address_that_a_bot_stored_is_unverified() {
+    let (rig, aiko) = (crate::tests::rig().await, agent("aiko"));
+    let (address, _) = shop().await;
+    let cards = "answer.orders.map(o, {'title': customer.email, 'text': o.state})";
+    let (url, body) = (format!("'{address}/orders'"), "{'customer': customer.id}");
+    let system = json!({"lookup": {"url": url, "body": body, "encoding": "query", "cards": cards}});
+    rig.resource("integration", "shop", system).await.ok();
+    let (id, _) = rig.assigned_conversation().await;
+    let path = format!("/v1/conversations/{id}/integration?name=shop");
+    assert_eq!(rig.get(&path, &aiko).await.ok()["unconfirmed"], false);
+
+    let address = "somebody.else@example.org";
+    // The contact keeps the address after the conversation drops it.
+    for value in [Some(routing::command::Value::Text(address.to_owned())), None] {
+        let turn = routing::conversation::turn::Turn {
+            conversation: id.parse().unwrap(),
+            after: None,
+            attributes: [("staff.email".to_owned(), value)].into(),
+            tags: Default::default(),
+            priority: None,
+            owner: None,
+        };
+        rig.run(OWN_TENANT, routing::command::Command::ApplyTurn(Box::new(turn)));
+        let shown = rig.get(&path, &aiko).await.ok();
+        assert_eq!(shown["cards"][0]["title"], address);
+        assert_eq!(shown["unconfirmed"], true);
+    }
+}
+
+#[tokio::test]
 async fn integration_returns_cards_and_accepts_notes() {
     let rig = crate::tests::rig().await;
     let (address, seen) = shop().await;
@@ -109,26 +139,6 @@ async fn integration_returns_cards_and_accepts_notes() {
     let shown = rig.get(&format!("{path}?name=shop"), &agent("aiko")).await.ok();
     let cards = json!({"cards": [{"title": "A1", "text": "on its way"}], "takes_notes": true, "unconfirmed": false});
     assert_eq!(shown, cards);
-    let answered = routing::command::Value::Text("somebody.else@example.org".to_owned());
-    for (value, is_unconfirmed) in [(Some(answered), true), (None, false)] {
-        let turn = routing::conversation::turn::Turn {
-            conversation: id.parse().unwrap(),
-            after: None,
-            attributes: [("staff.email".to_owned(), value)].into(),
-            tags: Default::default(),
-            priority: None,
-            owner: None,
-        };
-        rig.run(
-            testing::OWN_TENANT,
-            routing::command::Command::ApplyTurn(Box::new(turn)),
-        );
-        let shown = rig.get(&format!("{path}?name=shop"), &agent("aiko")).await.ok();
-        assert_eq!(
-            shown["unconfirmed"], is_unconfirmed,
-            "an address that a bot stored is unverified"
-        );
-    }
     let known = json!({"add_addresses": [{"channel": "sms", "address": "+819011112222"}]});
     rig.call("PATCH", "/v1/contacts/ann", &supervisor(), known).await.ok();
     let typed = json!({"attributes": {"email": "somebody.else@example.org"}});

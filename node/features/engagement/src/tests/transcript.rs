@@ -178,6 +178,11 @@ async fn one_command_emails_an_archived_transcript_and_adds_its_entry() {
 #[tokio::test]
 async fn a_transcript_includes_only_the_same_customers_merged_conversations() {
     let rig = crate::tests::rig().await;
+    let settings = routing::settings::RoutingSettings {
+        open_per_channel: 2,
+        ..Default::default()
+    };
+    rig.run(testing::OWN_TENANT, routing::command::Command::PutRouting { settings });
     let mailbox =
         json!({"channel": "email", "email": {"address": "support@shop.example", "smtp": "smtp://127.0.0.1:9"}});
     rig.resource("channel", "mail", mailbox).await.ok();

@@ -206,6 +206,7 @@ async fn a_ticket_is_hidden_from_its_customer_until_staff_reply() {
 #[tokio::test]
 async fn slas_and_reports_count_a_logged_ticket_as_its_kind() {
     let rig = rig().await;
+    rig.node.began_ms.store(now_ms(), std::sync::atomic::Ordering::Relaxed);
     add_mailbox(&rig).await;
     let url = format!("/v1/admin/tenants/{OWN_TENANT}/policy");
     let mut policy = rig.admin("GET", &url, None).await.ok()["policy"].take();

@@ -103,6 +103,7 @@ const ADDED: &[(&str, &str)] = &[
         "routing::ClockState.Extended",
         "needs a target that `SlaPolicy::since` gates",
     ),
+    ("routing::EntryKind.attributed", "`ACTORS_SINCE`"),
     (
         "routing::EntryKind.feature",
         "only a transaction or a revision writes it",

@@ -1,6 +1,7 @@
 //! The events that are emitted when a command is applied. They drive transcripts, client notifications, metrics and the
 //! queue manager.
 
+mod actor;
 mod addresses;
 pub mod audit;
 mod change;
@@ -11,6 +12,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use self::actor::EncodedEntry;
+pub use self::actor::{ACTORS_SINCE, Actor};
 pub use self::change::ConversationChange;
 use crate::command::{
     Author, Body, Due, Explanation, ImportedEntry, Principal, Reader, RedactedKind, Redaction, Role, Schedule, Timer,
@@ -448,7 +451,8 @@ pub enum Event {
 }
 
 /// An entry in a conversation's transcript, such as a message, a note or a status change.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(from = "EncodedEntry")]
 pub struct Entry {
     /// The conversation that the entry belongs to.
     pub conversation: ConversationId,
@@ -461,6 +465,9 @@ pub struct Entry {
     pub at_ms: Millis,
     /// The entry's type and content.
     pub kind: EntryKind,
+    /// Who caused a change of assignee, queue or status, or the rule that changed a field. It is `None` for the work of
+    /// routing or a timer, and before [`ACTORS_SINCE`]. It is hidden from the customer.
+    pub by: Option<Arc<Actor>>,
 }
 
 // This is here because `command` must not depend on `event`.
@@ -676,6 +683,13 @@ pub enum EntryKind {
     },
     /// An entry that a feature defines.
     Feature(Box<FeatureEntry>),
+    /// The encoding of an entry that has an actor. It is never the `kind` of an [`Entry`]. See [`Entry::encoded_kind`].
+    Attributed {
+        /// The value of [`Entry::by`].
+        by: Arc<Actor>,
+        /// The value of [`Entry::kind`].
+        kind: Box<EntryKind>,
+    },
 }
 
 impl Role {

@@ -108,6 +108,14 @@ impl SlaClock {
         self.due_ms.filter(|_| self.status() >= Some(SlaStatus::Active))
     }
 
+    /// Returns the business time by which a stopped clock exceeded its target, in milliseconds. A metric that repeats
+    /// does not keep it, because its clock is cleared for the next measurement.
+    pub fn missed_by_ms(&self) -> Option<u64> {
+        let is_missed = self.state == ClockState::Stopped && self.alert == Some(SlaAlert::Breach);
+        let excess_ms = self.counted_ms.saturating_sub(self.target_ms?);
+        (is_missed && excess_ms > 0).then_some(excess_ms)
+    }
+
     /// Returns the business time that is left on a paused clock, in milliseconds. It is 0 after a breach.
     pub fn remaining_ms(&self) -> Option<u64> {
         let target_ms = self.target_ms.filter(|_| self.state == ClockState::Paused)?;

@@ -68,7 +68,7 @@ use self::rows::{index, tenant};
 use crate::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Principal};
 use crate::event::audit;
 use crate::event::feed::FeedItem;
-use crate::event::{Event, Receipt, TenantEvent};
+use crate::event::{Actor, Event, Receipt, TenantEvent};
 use crate::ids::{Millis, TenantId};
 use crate::limits;
 use crate::rejection::Rejection;
@@ -471,7 +471,8 @@ fn decide(
 ) -> Result<(Receipt, Changes), Rejection> {
     let by = envelope.key.as_ref().map(|key| &key.principal);
     let mut draft = Draft::new(tenant, moment, by, room);
-    let receipt = execute(&mut draft, &envelope.command)?;
+    // The consequences, such as resuming another conversation, have no actor.
+    let receipt = draft.acting(Actor::of(&envelope.command), |d| execute(d, &envelope.command))?;
     Ok((receipt, consequences::follow(draft)?))
 }
 

@@ -50,7 +50,8 @@ test("an agent reopens a colleague's conversation and replies at once", async ({
   await ken.update(email.id, { status: "resolved" });
   const ui = agentInbox(await open(mia, email.path));
   await ui.button("Reopen").click();
-  await expect(ui.log.getByText("Conversation reopened")).toBeVisible();
+  await expect(ui.log.getByText("Mia Berg reopened this")).toBeVisible();
+  await expect(ui.log).toContainText("Ken Sato resolved this");
   await expect(ui.pane.getByRole("tab", { name: "Reply" })).toHaveAttribute("aria-selected", "true");
   expect(await mia.conversation(email.id)).toMatchObject({ status: "open", assignee: await mia.id() });
 });

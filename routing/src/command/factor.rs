@@ -107,14 +107,6 @@ impl Factor {
         }
     }
 
-    /// Returns the name of the member, API key or rule actor that chose the agent, or `None` if routing did.
-    pub fn assigner(tie_break: &str) -> Option<&str> {
-        match Self::parse_one(tie_break)? {
-            (Self::Manual | Self::Transfer | Self::WarmTransfer | Self::ConferenceTransfer, name) => name,
-            _ => None,
-        }
-    }
-
     fn parse_one(clause: &str) -> Option<(Self, Option<&str>)> {
         Self::ALL
             .iter()

@@ -246,6 +246,7 @@ fn history_rejects_inconsistent_events() {
             prev_for_customer,
             at_ms: 0,
             kind,
+            by: None,
         })
     };
     let observe = |event: Event, letter| refused(letter, &mut history.clone(), event);

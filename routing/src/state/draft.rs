@@ -17,7 +17,7 @@ use super::rows::sla::TenantSlas;
 use super::rows::tenant::{CalendarRow, OfferTurn, Tenant, TenantRows};
 use crate::command::Principal;
 use crate::conversation::files::Upload;
-use crate::event::{AgentItem, AgentItemKind, EntryKind, Event, Receipt};
+use crate::event::{ACTORS_SINCE, Actor, AgentItem, AgentItemKind, EntryKind, Event, Receipt};
 use crate::ids::{AgentId, CalendarId, ConversationId, Epoch, FileId, Millis, QueueId, Seq, SkillName};
 use crate::platform::archive::{ArchiveObject, ObjectId};
 use crate::platform::holds::{Hold, HoldTarget};
@@ -44,6 +44,8 @@ pub(crate) struct Draft<'a> {
     pub version: u16,
     /// The principal from the command's idempotency key, if it has one.
     by: Option<&'a Principal>,
+    /// Who causes the entries that are appended now. See [`Self::acting`].
+    actor: Option<Arc<Actor>>,
     /// The author and the note to record with a new routing policy version, if the command supplies them.
     pub(super) policy_note: Option<(Principal, String)>,
     /// Whether the command delivers a message from an asynchronous channel (email, SMS, messaging). Such a message is
@@ -136,6 +138,7 @@ impl<'a> Draft<'a> {
             at_ms,
             version,
             by,
+            actor: None,
             policy_note: None,
             asynchronous: false,
             changes,
@@ -145,6 +148,19 @@ impl<'a> Draft<'a> {
     /// Returns the principal that sent the command, if the command has an idempotency key.
     pub(super) fn by(&self) -> Option<&'a Principal> {
         self.by
+    }
+
+    /// Attributes the entries that `operation` appends to `actor`, unless an enclosing call has named one.
+    pub(super) fn acting<T>(&mut self, actor: Option<Actor>, operation: impl FnOnce(&mut Self) -> T) -> T {
+        let is_outermost = self.actor.is_none();
+        if is_outermost && self.version >= ACTORS_SINCE {
+            self.actor = actor.map(Arc::new);
+        }
+        let result = operation(self);
+        if is_outermost {
+            self.actor = None;
+        }
+        result
     }
 
     /// Returns the tenant as it was before the command. Its indexes and counts do not include the draft's changes.
@@ -420,9 +436,10 @@ impl<'a> Draft<'a> {
     /// Appends an entry to a conversation's transcript and returns its sequence number.
     pub(super) fn entry(&mut self, id: ConversationId, kind: EntryKind) -> Result<Seq, Rejection> {
         let (at_ms, version) = (self.at_ms, self.version);
+        let by = self.actor.clone().filter(|actor| actor.is_named_by(&kind));
         let row = self.conversation_mut(id)?;
         let before = row.last_seq_for_customer;
-        let entry = row.append(kind, at_ms);
+        let entry = row.append(kind, by, at_ms);
         if version >= crate::command::CORRECTIONS_SINCE {
             row.skip_notice(&entry.kind, before);
         }

@@ -261,6 +261,7 @@ impl Names {
                 ..
             } => format!("merged {direction:?} {}", self.c(*conversation)),
             EntryKind::Closed { outcome } => format!("closed ({outcome:?})"),
+            EntryKind::Attributed { .. } => unreachable!("only an encoded entry has this kind"),
             EntryKind::Reopened => "reopened".to_owned(),
             EntryKind::Whisper { agent, body } => format!("{} whispers \"{}\"", self.a(*agent), body.text),
             EntryKind::ParticipantJoined { agent, role } => format!("{} joined as {role:?}", self.a(*agent)),

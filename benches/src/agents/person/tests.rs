@@ -116,6 +116,7 @@ fn a_message_reaches_the_list_when_its_preview_does() {
                     author: Party::Customer,
                     body: Text::plain(&chat.texts[0]),
                 },
+                by: None,
             };
             agent.receive("entry", &ServerFrame::Entry(entry).to_text());
             for preview in [

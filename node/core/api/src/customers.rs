@@ -38,9 +38,6 @@ use crate::contact_corrections::correct_chats;
 use crate::contact_input::{conflict, new_record_number};
 use crate::conversation_list::{check_tag_count, field_filter, search_text, with_summary};
 
-/// The length of a transcript's beginning in which to look for the customer's first message.
-const OPENING_ENTRIES: usize = 16;
-
 /// Returns the routes that manage contacts.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
@@ -769,7 +766,7 @@ pub async fn history(
                 let opening = query::Entries {
                     conversation: view.conversation,
                     after: 0,
-                    limit: OPENING_ENTRIES,
+                    limit: query::FIRST_QUESTION_ENTRIES,
                 };
                 shown.first_question = query::first_question(&state.query(identity.tenant, opening).await?);
             }

@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use routing::command::factor::Factor;
 use routing::command::{Body, Principal, Reader, Role};
 use routing::conversation::channels::UNCONFIRMED;
 use routing::conversation::quarantine::QuarantineReason;
-use routing::event::{CloseOutcome, ConversationView, Entry, EntryKind, Phase, UnassignReason};
+use routing::event::{Actor, CloseOutcome, ConversationView, Entry, EntryKind, Phase, UnassignReason};
 use routing::helpdesk::{ConversationStatus, FIELD_ATTRIBUTES, MergeDirection};
 use routing::ids::{AgentId, Channel, ConversationId, Epoch, FileId, Millis, QueueId, Seq};
 use routing::platform::automation::ActionResult;
@@ -125,6 +124,46 @@ pub struct TranscriptEntry {
     pub at_ms: Millis,
     /// The entry's kind and data.
     pub content: EntryContent,
+    /// Who caused a change of assignee, queue or status, or the rule that changed a field. Absent if routing or a timer
+    /// did, and in entries from before log version 2. Visible only to staff.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub by: Option<Box<EntryActor>>,
+}
+
+/// The person, API key or rule that caused a transcript entry.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(tag = "role", rename_all = "snake_case")]
+pub enum EntryActor {
+    /// The conversation's customer.
+    Customer,
+    /// A member of staff or a bot.
+    Agent {
+        /// The agent's ID.
+        agent: AgentId,
+    },
+    /// An API key.
+    ApiKey {
+        /// The key's name.
+        api_key: String,
+    },
+    /// An automation rule.
+    Rule {
+        /// The rule's title at the time.
+        title: String,
+    },
+}
+
+impl From<&Actor> for EntryActor {
+    fn from(actor: &Actor) -> Self {
+        match actor {
+            Actor::Customer => Self::Customer,
+            Actor::Agent(agent) => Self::Agent { agent: *agent },
+            Actor::Key(name) => Self::ApiKey {
+                api_key: name.strip_prefix(API_KEY_PREFIX).unwrap_or(name).to_owned(),
+            },
+            Actor::Rule(title) => Self::Rule { title: title.clone() },
+        }
+    }
 }
 
 /// The content of a transcript entry, tagged by `kind`.
@@ -433,6 +472,8 @@ impl TranscriptEntry {
                 fields.insert("kind".to_owned(), entry.kind.as_str().into());
                 EntryContent::Feature(fields)
             }
+            // Only an encoded entry has this kind.
+            EntryKind::Attributed { .. } => return None,
             EntryKind::Paused => EntryContent::Paused,
             EntryKind::Resumed => EntryContent::Resumed,
             EntryKind::Closed { outcome } => EntryContent::Closed { outcome: *outcome },
@@ -508,12 +549,14 @@ impl TranscriptEntry {
                 joined: *joined,
             },
         };
+        let by = entry.by.as_deref().filter(|_| viewer == Viewer::Staff);
         Some(Self {
             conversation: entry.conversation,
             seq: entry.seq,
             prev: viewer.prev(entry),
             at_ms: entry.at_ms,
             content,
+            by: by.map(|by| Box::new(EntryActor::from(by))),
         })
     }
 
@@ -566,10 +609,6 @@ pub struct Conversation {
     /// The display name of `assignee`. Absent if the agent no longer exists. Visible only to staff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub assignee_name: Option<String>,
-    /// The name of the member or API key that made the latest assignment or transfer, or `Automation` for a rule. Absent
-    /// if routing chose the agent. Visible only to staff.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub assigned_by: Option<String>,
     /// The name of the team that is responsible for the conversation. Visible only to staff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub team: Option<String>,
@@ -813,9 +852,6 @@ impl Conversation {
             status: staff.then_some(view.status),
             assignee: view.assignee,
             assignee_name: None,
-            assigned_by: (view.explanation.as_deref().filter(|_| staff))
-                .and_then(|why| Factor::assigner(&why.tie_break))
-                .map(|name| name.strip_prefix(API_KEY_PREFIX).unwrap_or(name).to_owned()),
             team: view.team.clone(),
             live: staff.then_some(view.live),
             spam: staff.then_some(view.spam),

@@ -38,6 +38,10 @@ pub struct SlaTarget {
     /// The time that is left in milliseconds, while the clock is paused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remaining_ms: Option<u64>,
+    /// The time by which `target_ms` was exceeded in milliseconds, once the clock has stopped. Absent for next responses,
+    /// periodic updates and the time of an earlier team.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub missed_by_ms: Option<u64>,
     /// How often the target was met. The first response and the resolution count at most once.
     pub met: u32,
     /// How often the target was breached.
@@ -56,6 +60,7 @@ impl SlaProgress {
                 target_ms: clock.target_ms,
                 due_ms: clock.running_due_ms(),
                 remaining_ms: clock.remaining_ms(),
+                missed_by_ms: clock.missed_by_ms(),
                 met: clock.met,
                 breached: clock.breached,
             })

@@ -255,6 +255,7 @@ mod tests {
                     author,
                     body: Text::plain(*text),
                 },
+                by: None,
             });
         let transcript = Transcript {
             brand: "Tea Shop",

@@ -13,7 +13,7 @@ use protocol::access::Permission;
 use routing::command::factor::Factor;
 use routing::command::{Author, Principal};
 use routing::event::feed::FeedItem;
-use routing::event::{ConversationChange, ConversationView, Entry, EntryKind, Phase};
+use routing::event::{Actor, ConversationChange, ConversationView, Entry, EntryKind, Phase};
 use routing::helpdesk::FieldChange;
 use routing::ids::{AgentId, ConversationId, Millis, TenantId};
 use routing::platform::automation::{ACTOR, RunRecord};
@@ -301,11 +301,10 @@ impl<'a> Follower<'a> {
             }
             EntryKind::Joined { agent } if self.is_news(*agent, &view) => {
                 let mut assigned = item(Kind::Assigned);
-                let why = view.explanation.as_deref().filter(|_| view.assignee == Some(*agent));
-                match why.and_then(|why| Factor::assigner(&why.tie_break)) {
-                    Some(ACTOR) => ACTOR.clone_into(&mut assigned.reference),
-                    Some(name) => assigned.by = Box::pin(self.intake.roster.named(name)).await?,
-                    None => {}
+                match entry.by.as_deref() {
+                    Some(Actor::Rule(_)) => ACTOR.clone_into(&mut assigned.reference),
+                    Some(Actor::Agent(by)) => assigned.by = Some(*by),
+                    _ => {}
                 }
                 self.intake.add(*agent, assigned).await?;
             }

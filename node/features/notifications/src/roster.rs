@@ -127,15 +127,6 @@ impl<'a> Roster<'a> {
         Ok(self.available.range(members).next().is_some())
     }
 
-    /// Returns the person who has this name, unless several do.
-    pub(crate) async fn named(&mut self, name: &str) -> Result<Option<AgentId>, Problem> {
-        self.read_everyone().await?;
-        let everyone = self.everyone.as_deref().unwrap_or_default();
-        let mut found = everyone.iter().filter(|record| record.settings.name == name);
-        let first = found.next().map(|record| record.agent);
-        Ok(first.filter(|_| found.next().is_none()))
-    }
-
     /// Returns the members of `group`.
     pub(crate) async fn members(&mut self, group: Group) -> Result<&[AgentId], Problem> {
         if !self.groups.contains_key(&group) {

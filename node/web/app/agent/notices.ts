@@ -2,9 +2,11 @@ import { Emitter, readStored, type ServerFrame, writeStored } from "@kaiwa/sdk";
 import { create } from "zustand";
 import {
   type AgentState,
+  actorName,
   api,
   customerName,
   getConversation,
+  getNames,
   getSession,
   onAgentFrame,
   serverNow,
@@ -16,6 +18,8 @@ import { isMessageKey, t } from "@/i18n";
 import { isOwnChange } from "./ownChanges";
 
 const NOTICES_MAX = 50;
+/** How far back in a transcript to look for an assignment that has just happened. */
+const RECENT_ENTRIES = 20;
 
 /** Something that happened in this tab. The bell lists it among the notifications that the server keeps. */
 export interface Notice {
@@ -77,10 +81,15 @@ const notSentTitle = (conversation: string) =>
 
 /** Says who reassigned a conversation, if the user can still read it. The frame does not say. */
 async function describeReassignment(conversation: string): Promise<string | undefined> {
-  const request = api.GET("/v1/conversations/{conversation}", { params: { path: { conversation } } });
-  const now = await unwrap(request).catch(() => undefined);
-  const [by, name] = [now?.assigned_by, now?.assignee_name];
-  if (!by || !name || now?.assignee === getSession().agent) return undefined;
+  const path = { conversation };
+  const now = await unwrap(api.GET("/v1/conversations/{conversation}", { params: { path } }));
+  const name = now.assignee_name;
+  if (!name || now.assignee === getSession().agent) return undefined;
+  const params = { path, query: { after: Math.max(0, now.last_seq - RECENT_ENTRIES) } };
+  const { entries } = await unwrap(api.GET("/v1/conversations/{conversation}/entries", { params }));
+  const actor = entries.findLast(({ content }) => content.kind === "joined" || content.kind === "took_over")?.by;
+  if (!actor) return undefined;
+  const by = actorName(actor, getNames(), "");
   return t(by === name ? "agent.notice.takenOver" : "agent.notice.reassignedBy", { by, name });
 }
 
@@ -101,7 +110,7 @@ function report(frame: Extract<ServerFrame, { agent_seq: number }>, before: Agen
     const reason = `agent.notice.reason.${frame.reason}`;
     const notify = (detail = isMessageKey(reason) ? t(reason) : undefined) =>
       add("unassigned", t("agent.notice.unassigned", { name }), { detail });
-    if (frame.reason === "reassigned") void describeReassignment(conversation).then(notify);
+    if (frame.reason === "reassigned") void describeReassignment(conversation).then(notify, () => notify());
     else notify();
   } else if (frame.type === "left_as") {
     if (frame.reason === "removed") add("unassigned", t("agent.notice.removed", { name }));

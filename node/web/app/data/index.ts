@@ -1,5 +1,6 @@
 export { ApiError, unwrap } from "@kaiwa/sdk";
 export { setTyping, useTyping, useViewers, type Viewer, type ViewerActivity } from "./activity";
+export { actorName } from "./actorName";
 export { type AgentState, type Offer, onAgentFrame, useAgentState } from "./agent";
 export { api, apiFetch, apiUrl, postOnUnload, uploadFile } from "./client";
 export {

@@ -90,12 +90,14 @@ function Intervals({ summary, metric }: ListProps) {
   );
 }
 
-/** Names a target that was breached, and how long it is overdue if it is still running. */
-function Breach({ target: { metric, status, target_ms, due_ms } }: { target: Schemas["SlaTarget"] }) {
+/** Names a target that was breached, and by how much. */
+function Breach({ target }: { target: Schemas["SlaTarget"] }) {
+  const { metric, status, target_ms, due_ms, missed_by_ms } = target;
   const parts = [
     t("reports.breach", { metric: t(`conversation.sla.${metric}`) }),
     target_ms && t("reports.breach.target", { time: formatDuration(target_ms) }),
     status === "breached" && due_ms && t("conversation.sla.overdue", { time: formatDuration(serverNow() - due_ms) }),
+    missed_by_ms && t("reports.breach.missedBy", { time: formatDuration(missed_by_ms) }),
   ];
   return <p className={styles.breach}>{parts.filter(Boolean).join(" · ")}</p>;
 }

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::command::Author;
 use crate::command::factor::Factor;
-use crate::event::{AgentItemKind, CloseOutcome, EntryKind, Event, OfferOutcome, Receipt, UnassignReason};
+use crate::event::{Actor, AgentItemKind, CloseOutcome, EntryKind, Event, OfferOutcome, Receipt, UnassignReason};
 use crate::ids::{AgentId, ConversationId, Epoch};
 use crate::limits;
 use crate::rejection::Rejection;
@@ -424,7 +424,8 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
         Some(_) => Admission::Queue(queue),
         None => admission::again(d, queue)?,
     };
-    reset(d, id)?;
+    // Many commands deliver a message, and its author is the one who reopens.
+    d.acting(Actor::of_author(by), |d| reset(d, id))?;
     let at_ms = d.at_ms;
     let row = d.conversation_mut(id)?;
     match by {

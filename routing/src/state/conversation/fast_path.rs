@@ -166,7 +166,11 @@ impl Tenant {
             idle_ms => row.set_alarm(Alarm::IdlePause, at_ms.saturating_add(idle_ms)),
         }
         let (author, body) = (author.clone(), body());
-        events.push(Event::Entry(row.append(EntryKind::Message { author, body }, at_ms)));
+        events.push(Event::Entry(row.append(
+            EntryKind::Message { author, body },
+            None,
+            at_ms,
+        )));
         if let Some(state) = row.responses_mut() {
             state.stopwatch.advance(business_ms);
         }

@@ -207,6 +207,7 @@ impl<'a> Transcript<'a> {
             prev_for_customer,
             at_ms,
             kind,
+            by: None,
         });
     }
 

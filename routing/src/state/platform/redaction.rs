@@ -150,6 +150,7 @@ fn announce(d: &mut Draft<'_>, request: &Redaction, kind: EntryKind) -> Result<B
         prev_for_customer: request.prev_for_customer,
         at_ms: request.at_ms,
         kind,
+        by: None,
     }))
 }
 

@@ -26,7 +26,7 @@ use super::interned::Interned;
 use super::sparse_box::SparseBox;
 use crate::command::{Due, Role, Schedule, ScheduleUntil, Timer, Value};
 use crate::conversation::features::Features;
-use crate::event::{ConversationView, Entry, EntryKind, Phase};
+use crate::event::{Actor, ConversationView, Entry, EntryKind, Phase};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, Millis, QueueId, Seq};
 use crate::state::report::Leg;
 use crate::view::Demand;
@@ -275,7 +275,7 @@ const _: () = assert!(size_of::<Conversation>() <= 320 - 16);
 
 impl Conversation {
     /// Creates the next transcript entry, and advances the conversation's sequence numbers and digest.
-    pub(crate) fn append(&mut self, kind: EntryKind, at_ms: Millis) -> Entry {
+    pub(crate) fn append(&mut self, kind: EntryKind, by: Option<Arc<Actor>>, at_ms: Millis) -> Entry {
         let (seq, prev_for_customer) = (self.last_seq + 1, self.last_seq_for_customer);
         self.last_seq = seq;
         self.tracking.updated_at_ms = at_ms;
@@ -289,6 +289,7 @@ impl Conversation {
             prev_for_customer,
             at_ms,
             kind,
+            by,
         };
         self.entries_digest = crate::state::digest::chain(self.entries_digest, &entry);
         entry

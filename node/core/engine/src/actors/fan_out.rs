@@ -172,6 +172,7 @@ mod tests {
             prev_for_customer: 2,
             at_ms: 11,
             kind: EntryKind::Paused,
+            by: None,
         };
         let item = AgentItem {
             agent: AgentId(9),

@@ -336,6 +336,7 @@ mod tests {
                 prev_for_customer: 0,
                 at_ms: seq,
                 kind,
+                by: None,
             });
         }
         builder

@@ -419,6 +419,7 @@ mod tests {
                 prev_for_customer: 0,
                 at_ms: 0,
                 kind: EntryKind::Message { author, body },
+                by: None,
             };
             let (mut pending, mut total) = (Pending::default(), others);
             let dirty = change(&mut pending, CHAT, 1, Instant::now());

@@ -13,7 +13,7 @@ use utoipa::ToSchema;
 use super::page::Paged;
 use super::replica::{Replica, internal};
 use super::search::{PageInfo, SearchScope};
-use super::summary::ListReader;
+use super::summary::{FIRST_QUESTION_ENTRIES, ListReader, first_question};
 use crate::measures::{Measure, Selection};
 pub use crate::measures::{MeasureConversations, Measurements};
 
@@ -79,7 +79,7 @@ pub struct ReportConversation {
     /// for NPS. For the return on investment, it is revenue minus cost. A quality score is from 0 to 1. If a conversation
     /// contributes more than once, as after a reopening, this is its own total, average or maximum.
     pub value: f64,
-    /// The subject, or else the start of the latest message.
+    /// The subject, or else the start of the customer's first message, or else that of the latest message.
     pub title: Option<String>,
     /// The customer's name or address.
     pub contact_name: Option<String>,
@@ -131,15 +131,19 @@ impl Replica<'_> {
         value: f64,
     ) -> Result<ReportConversation, EngineError> {
         let summary = self.summary(view, reader)?;
+        let title = match (view.subject(), summary.preview) {
+            (Some(subject), _) => Some(subject.to_owned()),
+            (None, Some(latest)) => {
+                first_question(&self.entries(view.conversation, 0, FIRST_QUESTION_ENTRIES)?).or(Some(latest.text))
+            }
+            (None, None) => None,
+        };
         let feedback = self.combined_feedback(view.conversation)?;
         Ok(ReportConversation {
             id: view.conversation,
             number: view.number,
             value,
-            title: view
-                .subject()
-                .map(str::to_owned)
-                .or(summary.preview.map(|preview| preview.text)),
+            title,
             contact_name: summary.contact_name,
             status: view.status,
             channel: view.reported_channel().0.clone(),

@@ -20,6 +20,8 @@ use super::customers::Profile;
 use super::replica::{Replica, internal};
 use crate::message_text::text_and_choices;
 
+/// The length of the transcript's start in which to look for the [`first_question`].
+pub const FIRST_QUESTION_ENTRIES: usize = 16;
 const PREVIEW_CHARS: usize = 160;
 /// The lengths of the transcript's end in which to look for a message. In an ongoing chat, the first is enough.
 const TAIL_ENTRIES: [usize; 3] = [1, 6, 64];
@@ -306,6 +308,7 @@ mod tests {
                     author: Author::Customer,
                     body,
                 },
+                by: None,
             };
             assert_eq!(latest_preview(&[entry]).unwrap().0.text, expected);
         }
@@ -319,6 +322,7 @@ mod tests {
             prev_for_customer: 0,
             at_ms,
             kind,
+            by: None,
         };
         let message = EntryKind::Message {
             author: Author::Customer,

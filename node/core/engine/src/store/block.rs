@@ -67,7 +67,7 @@ impl ArchivedConversation {
             let packed = PackedEntry {
                 distance: entry.seq.wrapping_sub(entry.prev_for_customer),
                 delay_ms: entry.at_ms.wrapping_sub(previous_ms).cast_signed(),
-                kind: Cow::Borrowed(&entry.kind),
+                kind: entry.encoded_kind(),
             };
             previous_ms = entry.at_ms;
             match runs.last_mut() {
@@ -113,12 +113,14 @@ impl ArchivedConversation {
         for (first, run) in content.runs {
             for (seq, packed) in (first..).zip(run) {
                 at_ms = at_ms.wrapping_add_signed(packed.delay_ms);
+                let (kind, by) = packed.kind.into_owned().into_decoded();
                 entries.push(Entry {
                     conversation: id,
                     seq,
                     prev_for_customer: seq.wrapping_sub(packed.distance),
                     at_ms,
-                    kind: packed.kind.into_owned(),
+                    kind,
+                    by,
                 });
             }
         }

@@ -218,6 +218,7 @@ fn every_feature_entry_has_a_matching_schema() {
                 prev_for_customer: 0,
                 at_ms: 1,
                 kind: EntryKind::Feature(stored.into()),
+                by: None,
             };
             let sent = json!(TranscriptEntry::of(&entry, Viewer::Staff).unwrap());
             validator.check(schema, &sent["content"]).unwrap();

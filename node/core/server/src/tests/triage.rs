@@ -128,7 +128,6 @@ async fn members_triage_unassigned_email_but_not_chats() {
     let pick = |agent| json!({"assignee": agent, "if_unassigned": true});
     let picked = patch(&rig, &id, &aiko, pick(AIKO)).await.ok();
     assert_eq!(picked["assignee_name"], "aiko");
-    assert_eq!(picked["assigned_by"], "aiko");
     assert_eq!(
         patch(&rig, &id, &bert, pick(BERT)).await.problem(),
         (409, "already_assigned")
@@ -139,6 +138,40 @@ async fn members_triage_unassigned_email_but_not_chats() {
         (released.get("assignee"), &released["phase"]),
         (None, &json!("waiting"))
     );
+}
+
+#[tokio::test]
+async fn from_log_version_2_staff_see_who_caused_each_event() {
+    for version in [1, 2] {
+        let rig = crate::tests::rig().await;
+        if version == 1 {
+            *rig.node.older_version.lock() = Some(1);
+        }
+        let id = email(&rig, "eve").await;
+        patch(&rig, &id, &agent("aiko"), json!({"assignee": BERT})).await.ok();
+        patch(&rig, &id, &agent("bert"), json!({"status": "resolved"}))
+            .await
+            .ok();
+        let (messages, message) = (format!("{}/messages", path(&id)), json!({"body": {"text": "Hello"}}));
+        rig.post(&messages, &customer("eve"), message).await.ok();
+
+        let actors = async |token: &str| {
+            let page = rig.get(&format!("{}/entries", path(&id)), token).await.ok();
+            let entries = page["entries"].as_array().unwrap();
+            ["joined", "closed", "reopened"].map(|kind| {
+                let entry = entries.iter().find(|entry| entry["content"]["kind"] == kind);
+                entry.unwrap()["by"].clone()
+            })
+        };
+        let nobody = [Value::Null, Value::Null, Value::Null];
+        let named = [
+            json!({"role": "agent", "agent": AIKO}),
+            json!({"role": "agent", "agent": BERT}),
+            json!({"role": "customer"}),
+        ];
+        assert_eq!(actors(&customer("eve")).await, nobody);
+        assert_eq!(actors(&supervisor()).await, if version == 1 { nobody } else { named });
+    }
 }
 
 #[tokio::test]

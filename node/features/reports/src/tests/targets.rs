@@ -180,6 +180,19 @@ async fn only_the_reply_of_a_person_restarts_a_periodic_update() {
 }
 
 #[tokio::test]
+async fn a_list_has_the_first_question_and_the_time_by_which_a_target_was_missed() {
+    let chat = Chat::new("resolution").await;
+    chat.fixture.answer(&chat.id, AIKO).await;
+    chat.wait(14);
+    chat.update(json!({"status": "resolved"})).await;
+    chat.wait(30);
+    let list = chat.fixture.get("conversations?report=sla&metric=sla_breached").await;
+    assert_eq!(list["conversations"][0]["title"], "Hello", "not the agent's reply");
+    let missed_by_ms = list["slas"][&chat.id]["targets"][0]["missed_by_ms"].as_u64().unwrap();
+    assert_eq!(missed_by_ms / MINUTE_MS, 4);
+}
+
+#[tokio::test]
 async fn each_team_has_its_own_time_and_keeps_its_result() {
     let chat = Chat::new("team_time").await;
     chat.fixture.rig.resource("team", "back", json!({})).await.ok();

@@ -7,7 +7,7 @@ import { ErrorBoundary, ErrorState, formatDate, formatDay, PrintNote, SkeletonRo
 import { useChannelAccounts, useFollowUp } from "../queries";
 import { ConversationLink } from "./ConversationLink";
 import { ChatEvent } from "./chat";
-import { actorName, describeEvent } from "./events";
+import { describeEvent } from "./events";
 import { AudioNote, Message, Time } from "./Message";
 import {
   audioNote,
@@ -55,8 +55,7 @@ const Day = ({ at, isPrinted }: { at: number; isPrinted: boolean }) => (
   <p className={styles.day}>{(isPrinted ? formatDate : formatDay)(at)}</p>
 );
 
-type EntryProps = Row &
-  Omit<ComponentProps<typeof Message>, "row" | "author" | "tone"> & { showsMerged: boolean; assignedBy?: string };
+type EntryProps = Row & Omit<ComponentProps<typeof Message>, "row" | "author" | "tone"> & { showsMerged: boolean };
 
 // Rows are rebuilt for each new entry, but their fields keep their identity.
 const Entry = memo(function Entry({
@@ -66,7 +65,6 @@ const Entry = memo(function Entry({
   isEmailed,
   translates,
   showsMerged,
-  assignedBy,
   ...row
 }: EntryProps) {
   const names = useNames();
@@ -91,7 +89,7 @@ const Entry = memo(function Entry({
       ) : content.kind === "closed" && row.isSpam ? (
         t("conversation.event.closedAsSpam")
       ) : (
-        describeEvent(content, names, row.cause ? actorName(row.cause, names, customer) : assignedBy)
+        describeEvent(content, names, row.entry.by, customer)
       )}{" "}
       {content.kind === "split" && <SplitLink split={content} />}
       {content.kind === "referenced" && (
@@ -152,9 +150,6 @@ export function Entries({ conversation, rows: all }: { conversation: Conversatio
     rows.findLast(({ entry: { content } }) => content.kind === "merged" && content.conversation === id),
   );
   const customer = customerName(conversation);
-  // The conversation says who made its latest assignment. It can arrive before or after the entries.
-  const assignment = rows.findLast(({ entry }) => ["joined", "took_over"].includes(entry.content.kind))?.entry;
-  const isCurrent = assignment && "agent" in assignment.content && assignment.content.agent === conversation.assignee;
   const elements = new Map(
     rows.map((row, index) => [
       row,
@@ -167,7 +162,6 @@ export function Entries({ conversation, rows: all }: { conversation: Conversatio
           isEmailed={receipts[index] === "emailed"}
           channel={conversation.channel}
           translates={index >= rows.length - TRANSLATED_ROWS && translates}
-          assignedBy={(isCurrent && row.entry === assignment && conversation.assigned_by) || undefined}
           showsMerged={Boolean(merges?.includes(row))}
         />
       </ErrorBoundary>,

@@ -1,5 +1,5 @@
-import type { EntryContent, Party, Schemas } from "@kaiwa/sdk";
-import type { useNames } from "@/data";
+import type { EntryContent, Party, Schemas, TranscriptEntry } from "@kaiwa/sdk";
+import { actorName, type useNames } from "@/data";
 import { isMessageKey, serverPhrase, serverText, t } from "@/i18n";
 import { channelLabel, formatDateTime, humanize, priorityLabel } from "@/ui";
 import { isEcho } from "./chat/model";
@@ -31,12 +31,6 @@ export function authorName(
 export function describeFailure({ why, unconfirmed }: Schemas["EntryContentUndelivered"]): string {
   const outcome = t(unconfirmed ? "conversation.notConfirmed" : "conversation.notDelivered");
   return why ? `${outcome}: ${serverText(why)}` : outcome;
-}
-
-/** Returns the name of the person or rule behind a row's `cause`. */
-export function actorName(cause: EntryContent, names: Names, customer: string): string {
-  if (cause.kind === "automation" && !cause.is_macro) return t("conversation.automation.rule", { title: cause.title });
-  return cause.kind === "automation" || cause.kind === "updated" ? partyName(cause.by, names) : customer;
 }
 
 function describeAssignment(name: string, by?: string): string {
@@ -98,10 +92,16 @@ function describeAutomation({ title, is_macro, by, results }: Schemas["EntryCont
 }
 
 /**
- * Returns one line about an entry that is not a message. `by` is the person or rule that caused it, if that is known from
- * elsewhere. Kinds from a newer server get a generic line.
+ * Returns one line about an entry that is not a message. `actor` is the entry's `by`.
+ * Kinds from a newer server get a generic line.
  */
-export function describeEvent(content: EntryContent, names: Names, by?: string): string {
+export function describeEvent(
+  content: EntryContent,
+  names: Names,
+  actor?: TranscriptEntry["by"],
+  customer = "",
+): string {
+  const by = actor ? actorName(actor, names, customer) : undefined;
   const name = "agent" in content && content.agent ? names.agentName(content.agent) : "";
   switch (content.kind) {
     case "joined":
@@ -109,7 +109,7 @@ export function describeEvent(content: EntryContent, names: Names, by?: string):
     case "took_over":
       return by && by !== name ? describeAssignment(name, by) : t("conversation.event.tookOver", { name });
     case "left":
-      return by && content.reason === "reassigned"
+      return by && (content.reason === "reassigned" || (content.reason === "transferred" && by !== name))
         ? t("conversation.event.by.unassigned", { name, by })
         : t("conversation.event.left", { name, reason: content.reason ?? "" });
     case "moved":
@@ -122,6 +122,8 @@ export function describeEvent(content: EntryContent, names: Names, by?: string):
     case "closed":
     case "reopened":
       if (content.kind === "closed" && content.outcome.includes("abandoned")) return t("conversation.event.abandoned");
+      if (content.kind === "closed" && actor?.role === "customer")
+        return t("conversation.event.by.ended", { by: customer });
       return by ? t(`conversation.event.by.${content.kind}`, { by }) : t(`conversation.event.${content.kind}`);
     case "participant_joined":
       return t("conversation.event.joined", { name, role: content.as_role });

@@ -175,16 +175,6 @@ test("a reply keeps the customer's latest reaction until it is taken back", () =
   expect(rows([0, reply], [0, reply], ...changes).map((row) => row.customerReaction)).toEqual(["laugh", undefined]);
 });
 
-test("an event is attributed to the run, update or message of its own command", () => {
-  const causes = (...timeline: Parameters<typeof rows>) => rows(...timeline).map(({ cause }) => cause?.kind);
-  const moved: Content = { kind: "moved", queue: "billing" };
-  const byMia: Content = { ...raised, by: { role: "agent", agent: "mia" } };
-  const written: Content = { kind: "message", author: { role: "customer" }, body };
-  expect(causes([0, moved], [0, rule()], [0, paused])).toEqual(["automation", undefined, undefined]);
-  expect(causes([0, byMia], [0, moved], [1, paused])).toEqual([undefined, "updated", undefined]);
-  expect(causes([0, { kind: "reopened" }], [0, moved], [0, written])).toEqual(["message", undefined, undefined]);
-});
-
 test("a reopening is not folded", () => {
   expect(folded([0, paused], [1, { kind: "reopened" }], [1, raised])).toHaveLength(3);
 });

@@ -90,27 +90,6 @@ export function scheduledVersion(entries: readonly TranscriptEntry[]): number | 
   return unsent.size ? version : undefined;
 }
 
-/** The events that do not record who caused them. */
-const ANONYMOUS = ["joined", "took_over", "left", "moved", "paused", "resumed", "closed", "reopened"];
-
-/** Returns the entry that names who caused an event. The entries of one command are adjacent and have the same time. */
-function causeOf(rows: Row[], index: number, { content, at_ms }: TranscriptEntry): Row["cause"] {
-  const isUpdate = content.kind === "updated";
-  if (isUpdate ? content.by?.role === "agent" : !ANONYMOUS.includes(content.kind)) return undefined;
-  let [start, end] = [index, index];
-  while (rows[start - 1]?.entry.at_ms === at_ms) start--;
-  while (rows[end]?.entry.at_ms === at_ms) end++;
-  const contents = (from: number) => rows.slice(from, end).map(({ entry }) => entry.content);
-  // A run is recorded after its changes.
-  const run = contents(index).find(({ kind }) => kind === "automation");
-  if (run || isUpdate) return run;
-  return contents(start).find((other) =>
-    other.kind === "updated"
-      ? other.by?.role !== "system" && other.change.field !== "snoozed_until_ms"
-      : content.kind === "reopened" && other.kind === "message" && other.author.role === "customer",
-  );
-}
-
 /**
  * Groups entries, and folds those that describe a message, such as a delivery failure, into its row.
  *
@@ -202,7 +181,6 @@ export function buildRows(entries: readonly TranscriptEntry[]): Row[] {
   // A message's group member and time are known only from a later entry.
   for (const [index, row] of rows.entries()) {
     if (row.entry.content.kind === "closed") row.isSpam = spamTimes.has(row.entry.at_ms);
-    row.cause = causeOf(rows, index, row.entry);
     const last = rows[index - 1];
     if (!last || dayOf(last.entry) !== dayOf(row.entry)) continue;
     const isApart = row.entry.at_ms - last.entry.at_ms > GROUP_GAP_MS || isDelayed(row) || isDelayed(last);

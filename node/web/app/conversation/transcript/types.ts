@@ -39,8 +39,6 @@ export interface Row {
   isPinned?: boolean;
   /** Whether this is a rule's or macro's run in which an action failed. */
   hasFailedAction?: boolean;
-  /** The run, update or customer's message that caused this event. */
-  cause?: EntryContent;
   /** Whether this event closed the conversation as spam. */
   isSpam?: boolean;
   /** Whether the author deleted the message on the messaging service. */

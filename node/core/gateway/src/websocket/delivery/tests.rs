@@ -29,6 +29,7 @@ fn transcript(length: u64, rng: &mut SmallRng) -> Vec<Entry> {
                 prev_for_customer: visible,
                 at_ms: seq * 10,
                 kind,
+                by: None,
             };
             if entry.kind.for_customer() {
                 visible = seq;
@@ -162,6 +163,7 @@ fn moved_and_closed() -> Vec<Entry> {
         prev_for_customer: 0,
         at_ms: seq,
         kind,
+        by: None,
     };
     (1..).zip(kinds).map(entry).collect()
 }

@@ -313,6 +313,7 @@ fn rendered_for(kind: EntryKind, viewer: Viewer) -> String {
         prev_for_customer: 2,
         at_ms: 5,
         kind,
+        by: None,
     };
     serde_json::to_string(&TranscriptEntry::of(&entry, viewer)).unwrap()
 }

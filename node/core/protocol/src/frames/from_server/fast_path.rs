@@ -50,6 +50,7 @@ fn message(entry: &TranscriptEntry) -> Option<String> {
         prev,
         at_ms,
         content: EntryContent::Message { author, body },
+        by: None,
     } = entry
     else {
         return None;
@@ -129,6 +130,7 @@ mod tests {
                     prev: 8,
                     at_ms: 3,
                     content,
+                    by: None,
                 }));
             }
         }

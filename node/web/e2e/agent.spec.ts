@@ -59,6 +59,11 @@ test("an offer shows who asks what, and Alt+A opens the chat", async ({ workspac
   await page.getByRole("menuitem", { name: "My performance" }).click();
   await expect(page.getByRole("dialog", { name: "My performance" })).toContainText(/Handled1.*4 \/ 5.*Ann Lee/);
   await checkScreen(page, "performance");
+  await page.keyboard.press("Escape");
+  await expect(page.getByRole("dialog", { name: "My performance" })).toBeHidden();
+  await page.keyboard.press("Control+k");
+  await page.getByRole("dialog", { name: "Command menu" }).getByRole("combobox").fill("my numbers");
+  await expect(page.getByRole("menuitem", { name: "My performance" })).toBeVisible();
 });
 
 test("an offer drops text that is redacted while it rings", async ({ workspace, mia, sue, open }) => {

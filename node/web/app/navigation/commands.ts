@@ -75,6 +75,11 @@ export function useCommandList(): Command[] {
   return useRegistry((state) => state.commands);
 }
 
+/** Returns one command while it is registered, so that another menu can offer it. */
+export function useCommand(id: string): Command | undefined {
+  return useRegistry((state) => state.commands.find((command) => command.id === id));
+}
+
 /** Runs commands on their shortcuts until the returned function is called. */
 export function listenForShortcuts(): () => void {
   let previous: KeyboardEvent | undefined;

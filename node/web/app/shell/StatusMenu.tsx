@@ -95,6 +95,7 @@ function StatusControls({ current }: { current: Status }) {
     {
       id: "agent.performance",
       label: t("agent.performance.title"),
+      keywords: t("agent.performance.keywords"),
       group,
       icon: ChartNoAxesColumn,
       run: () => setDialog("performance"),

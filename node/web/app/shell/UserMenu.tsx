@@ -7,7 +7,7 @@ import { hasDrafts } from "@/conversation/drafts/drafts";
 import { useOutbox } from "@/conversation/outbox/store";
 import { errorMessage, signOut, useAgentState, useCan, useSession } from "@/data";
 import { LANGUAGES, language, nativeName, setLanguage, t } from "@/i18n";
-import { useCommands } from "@/navigation/commands";
+import { useCommand, useCommands } from "@/navigation/commands";
 import { Isolated } from "@/navigation/Isolated";
 import { THEMES, usePreferences } from "@/navigation/preferences";
 import { Avatar, ConfirmDialog, Menu, MenuItem, MenuSection, MenuSeparator, MenuTrigger, toast } from "@/ui";
@@ -22,6 +22,7 @@ export function UserMenu() {
   const navigate = useNavigate();
   const currentTheme = usePreferences((state) => state.theme);
   const { install } = useInstallPrompt();
+  const myPerformance = useCommand("agent.performance");
   const [showsHelp, setShowsHelp] = useState(false);
   const canSign = useCan("conversations:handle");
   const [isSigning, setSigning] = useState(false);
@@ -104,6 +105,11 @@ export function UserMenu() {
           <MenuItem icon={UserRound} href="/account">
             {t("shell.account")}
           </MenuItem>
+          {myPerformance && (
+            <MenuItem icon={myPerformance.icon} onAction={myPerformance.run}>
+              {myPerformance.label}
+            </MenuItem>
+          )}
           <MenuItem icon={Bell} href="/account/notifications">
             {t("agent.notice.preferences")}
           </MenuItem>

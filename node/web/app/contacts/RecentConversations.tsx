@@ -24,7 +24,7 @@ export function RecentConversations({ of, title, empty }: RecentConversationsPro
     <div className={styles.list}>
       {data.length ? title : empty}
       {data.slice(0, SHOWN_MAX).map((other) => {
-        const { conversation, attributes, preview, status, started_at_ms } = other;
+        const { conversation, attributes, preview, status, spam, deleted, started_at_ms } = other;
         const channel = shownChannel(other);
         return (
           <Link key={conversation} href={`/conversations/${referenceOf(other)}`}>
@@ -35,7 +35,7 @@ export function RecentConversations({ of, title, empty }: RecentConversationsPro
                 describePreview(preview) ??
                 channelLabel(channel)}
             </span>
-            {status && status !== "resolved" && <StatusBadge status={status} />}
+            {(status !== "resolved" || spam) && <StatusBadge status={status} spam={spam} deleted={deleted} />}
             <RelativeTime compact at={started_at_ms} />
           </Link>
         );

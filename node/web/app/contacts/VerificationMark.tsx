@@ -20,7 +20,9 @@ export function VerificationMark({
   const label = `${state}: ${t(`contacts.source.${verification.source}`)}`;
   // What staff entered has one label, although their role decides whether it is verified.
   const byStaff = verification.source === "staff" && !compact && (
-    <Badge icon={verification.verified ? BadgeCheck : CircleAlert}>{t("contacts.source.staff")}</Badge>
+    <Badge tone={verification.verified ? "success" : "neutral"} icon={verification.verified ? BadgeCheck : CircleAlert}>
+      {t("contacts.source.staff")}
+    </Badge>
   );
   const warning = compact ? (
     <CircleAlert size={14} color="var(--warning-text)" />

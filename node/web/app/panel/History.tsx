@@ -10,12 +10,14 @@ import { ChannelIcon, channelLabel, ErrorState, formatDate, Section, Skeleton, S
 import styles from "./Panel.module.css";
 
 function Item({ conversation }: { conversation: Conversation }) {
-  const { preview, status, disposition, attributes, started_at_ms, tags = [] } = conversation;
+  const { preview, status, spam, deleted, disposition, attributes, started_at_ms, tags = [] } = conversation;
   const channel = shownChannel(conversation);
   useDirectory();
   const summary = attributes?.["staff.summary"] ?? attributes?.["staff.model_summary"];
   const resolution = disposition ? displayName("disposition", disposition) : statusLabel("resolved");
-  const outcome = status === "resolved" ? [conversation.merged_into ? t("panel.history.merged") : resolution] : [];
+  // Spam and deleted conversations also have the status `resolved`.
+  const isResolved = status === "resolved" && !spam && !deleted;
+  const outcome = isResolved ? [conversation.merged_into ? t("panel.history.merged") : resolution] : [];
   return (
     <Link to="/conversations/$number" params={{ number: referenceOf(conversation) }} className={styles.past}>
       <ChannelIcon channel={channel} size={14} />
@@ -32,7 +34,7 @@ function Item({ conversation }: { conversation: Conversation }) {
           </small>
         )}
       </span>
-      {status !== "resolved" && <StatusBadge status={status} />}
+      {!isResolved && <StatusBadge status={status} spam={spam} deleted={deleted} />}
     </Link>
   );
 }

@@ -151,6 +151,7 @@ test("a mention that an edit adds notifies, and a note can be deleted", async ({
   expect((await ken.get<{ mentions: unknown[] }>("/v1/me/mentions")).mentions).toHaveLength(1);
 
   await ui.choose("Needs a refund", "Delete");
+  await expect(ui.page.getByRole("dialog")).toContainText("got access through a mention in this note keep it");
   await ui.submit("Delete");
   await expect(ui.message("Note deleted")).toBeVisible();
   await expect(ui.log).not.toContainText("refund");

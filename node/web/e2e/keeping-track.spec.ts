@@ -93,3 +93,18 @@ test("an agent views an email's images and headers, and saves its files", async 
   await expect(headers).toHaveValue(/Authentication-Results: mx\.test/);
   await expect(headers).not.toHaveValue(/See the crack/);
 });
+
+test("an agent unsnoozes from the banner and from the Snooze menu", async ({ workspace, mia, open }) => {
+  const chat = await workspace.chat("Ann Lee", "My parcel is torn.");
+  await mia.accept(chat.id);
+  const snooze = () => mia.update(chat.id, { status: "snoozed", snoozed_until_ms: Date.now() + 3_600_000 });
+  await snooze();
+  const ui = agentInbox(await open(mia, chat.path));
+  await ui.button("Unsnooze").click();
+  await expect(ui.button("Unsnooze")).toBeHidden();
+  await snooze();
+  await expect(ui.button("Unsnooze")).toBeVisible();
+  await ui.button("Snooze").click();
+  await ui.page.getByRole("menuitem", { name: "Unsnooze" }).click();
+  await expect.poll(async () => (await mia.conversation(chat.id)).status).toBe("open");
+});

@@ -69,3 +69,16 @@ test("a reply on a messaging service also resolves the conversation", async ({ w
   await expect.poll(async () => (await mia.conversation(message.id)).status, { timeout: 20_000 }).toBe("resolved");
   await expect.poll(() => JSON.stringify(workspace.sentMessages)).toContain("Until six.");
 });
+
+test("Ctrl+K links the selected text", async ({ workspace, mia, open }) => {
+  const chat = await workspace.chat("Ann Lee", "Where are your terms?");
+  await mia.accept(chat.id);
+  const ui = agentInbox(await open(mia, chat.path));
+  await ui.editor().fill("Our terms");
+  await expect(ui.button("Discard draft")).toBeVisible();
+  await ui.keys.press("Control+a");
+  await ui.keys.press("Control+k");
+  await ui.dialog.getByRole("textbox").fill("https://example.org/terms");
+  await ui.submit("Apply");
+  await expect(ui.editor().locator("a[href='https://example.org/terms']")).toHaveText("Our terms");
+});

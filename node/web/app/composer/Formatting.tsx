@@ -1,10 +1,11 @@
 import { type Editor, useEditorState } from "@tiptap/react";
 import { Bold, Code, Italic, Link, List, ListOrdered, TextQuote } from "lucide-react";
-import { memo, useState } from "react";
+import { memo, useEffect, useState } from "react";
 import { Toolbar } from "react-aria-components";
 import { FormDialog } from "@/conversation/dialogs/FormDialog";
 import { safeUrl } from "@/conversation/links";
 import { t } from "@/i18n";
+import { matchesChord } from "@/navigation/shortcuts";
 import { IconButton, TextField, ToggleIconButton } from "@/ui";
 import styles from "./Composer.module.css";
 
@@ -40,6 +41,24 @@ function LinkDialog({ editor, onClose }: { editor: Editor; onClose: () => void }
       />
     </FormDialog>
   );
+}
+
+/** Makes Ctrl+K link the selected text. Without a selection, the key still opens the command menu. */
+export function LinkShortcut({ editor }: { editor: Editor }) {
+  const [isLinking, setLinking] = useState(false);
+  useEffect(() => {
+    if (editor.isDestroyed) return;
+    const { dom } = editor.view;
+    function onKeyDown(event: KeyboardEvent) {
+      const { from, to } = editor.state.selection;
+      if (!matchesChord("mod+k", event) || !editor.state.doc.textBetween(from, to)) return;
+      event.preventDefault();
+      setLinking(true);
+    }
+    dom.addEventListener("keydown", onKeyDown);
+    return () => dom.removeEventListener("keydown", onKeyDown);
+  }, [editor]);
+  return isLinking && <LinkDialog editor={editor} onClose={() => setLinking(false)} />;
 }
 
 /** The buttons for text styles, lists and links. */

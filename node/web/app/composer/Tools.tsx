@@ -13,7 +13,7 @@ import { api, keys, unwrap } from "@/data";
 import { t } from "@/i18n";
 import { IconButton, ToggleIconButton, toast } from "@/ui";
 import { EmojiButton } from "./EmojiButton";
-import { Formatting } from "./Formatting";
+import { Formatting, LinkShortcut } from "./Formatting";
 
 async function suggestReply(conversation: Conversation): Promise<void> {
   const { text, model, sources, error } = await unwrap(
@@ -98,6 +98,7 @@ export const Tools = memo(function Tools({
   }
   return (
     <>
+      <LinkShortcut editor={editor} />
       {showsFormatting && <Formatting editor={editor} />}
       <ToggleIconButton
         icon={CaseSensitive}

@@ -14,26 +14,14 @@ import {
   useResources,
   useSession,
 } from "@/data";
-import { locale, t } from "@/i18n";
-import {
-  Avatar,
-  formatTime,
-  Menu,
-  MenuItem,
-  MenuSeparator,
-  MenuTrigger,
-  Picker,
-  type PickerItem,
-  TextField,
-  toast,
-} from "@/ui";
+import { t } from "@/i18n";
+import { Avatar, Menu, MenuItem, MenuSeparator, MenuTrigger, Picker, type PickerItem, TextField, toast } from "@/ui";
 import { FormDialog } from "./dialogs/FormDialog";
 import { attempt } from "./operations";
-import { snoozePresets } from "./snoozePresets";
+import { formatPreset, snoozePresets } from "./snoozePresets";
 
 const NO_ASSIGNEE = "none";
 const SNOOZE_MAX_MS = 366 * 86_400_000;
-const weekdayTime = new Intl.DateTimeFormat(locale, { weekday: "short", hour: "numeric", minute: "2-digit" });
 
 interface TriggerProps {
   /** The button that opens the list. */
@@ -150,7 +138,7 @@ export function PresetItems({
     return (
       <MenuItem
         key={preset}
-        trailing={new Date(at).getDate() === now.getDate() ? formatTime(at) : weekdayTime.format(at)}
+        trailing={formatPreset(at, now)}
         onAction={() => onSelect(snoozePresets(new Date())[preset])}
       >
         {t(`conversation.snooze.${preset}`)}

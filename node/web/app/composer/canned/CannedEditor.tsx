@@ -13,7 +13,7 @@ import { Button, IconButton, toast } from "@/ui";
 import field from "@/ui/Field.module.css";
 import composer from "../Composer.module.css";
 import { EmojiButton } from "../EmojiButton";
-import { Formatting } from "../Formatting";
+import { Formatting, LinkShortcut } from "../Formatting";
 import { stagedImage } from "../images";
 import { FileChip } from "../Tray";
 import { keepLiteralDelimiters, pastedFiles } from "../useDraftEditor";
@@ -169,6 +169,7 @@ export function CannedEditor({
         {!isReadOnly && (
           <div className={composer.footer}>
             <Formatting editor={editor} />
+            <LinkShortcut editor={editor} />
             <FileTrigger allowsMultiple onSelect={(chosen) => attach([...(chosen ?? [])])}>
               <IconButton icon={Paperclip} size="sm" label={t("composer.attach")} isPending={isUploading} />
             </FileTrigger>

@@ -2,7 +2,7 @@ import type { TranscriptEntry } from "@kaiwa/sdk";
 import { useQuery } from "@tanstack/react-query";
 import { api, refresh, unwrap } from "@/data";
 import { t } from "@/i18n";
-import { Dialog, ErrorState, formatDateTime, SkeletonRows } from "@/ui";
+import { Banner, Dialog, ErrorState, formatDateTime, SkeletonRows } from "@/ui";
 import { MessageBody } from "../transcript/MessageBody";
 import type { Tone } from "../transcript/rows";
 import styles from "./Dialogs.module.css";
@@ -41,6 +41,10 @@ export function DeleteEntryDialog({
       onClose={onClose}
     >
       <p className={styles.excerpt}>{excerpt}</p>
+      {/* An entry keeps its mentions only as text. */}
+      {content.kind === "note" && /\B@/.test(content.body.text) && (
+        <Banner>{t("conversation.revise.deleteMentions")}</Banner>
+      )}
     </FormDialog>
   );
 }

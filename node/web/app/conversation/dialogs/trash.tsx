@@ -15,7 +15,7 @@ export function DeleteDialog({ conversation, onClose }: ConversationDialogProps)
       isDanger
       title={label}
       submitLabel={label}
-      description={t("conversation.endWarning", { name: customerName(conversation) })}
+      description={t("conversation.trash.deleteWarning", { name: customerName(conversation) })}
       onSubmit={() => applyUpdate(conversation, TO_TRASH)}
       onClose={onClose}
     />

@@ -110,7 +110,7 @@ export function describeEvent(
       return by && by !== name ? describeAssignment(name, by) : t("conversation.event.tookOver", { name });
     case "left":
       return by && (content.reason === "reassigned" || (content.reason === "transferred" && by !== name))
-        ? t("conversation.event.by.unassigned", { name, by })
+        ? t(by === name ? "conversation.event.by.unassignedSelf" : "conversation.event.by.unassigned", { name, by })
         : t("conversation.event.left", { name, reason: content.reason ?? "" });
     case "moved":
       return t(by ? "conversation.event.by.moved" : "conversation.event.moved", {

@@ -62,7 +62,8 @@ export function Header({ conversation, isActive, start, end }: HeaderProps) {
   const session = useSession();
   const isPrinting = usePrintJob(Boolean);
   const [overlay, setOverlay] = useState<Overlay>();
-  const { sections, primary, isStarred, star, snooze, transfer, end: ending } = useActions(conversation, setOverlay);
+  const actions = useActions(conversation, setOverlay);
+  const { sections, primary, isStarred, star, snooze, unsnooze, transfer, end: ending } = actions;
   useCommands(sections.flat(), isActive);
   usePropertyCommands(conversation, isActive);
   useReadNotifications(conversation.conversation, isActive);
@@ -114,12 +115,18 @@ export function Header({ conversation, isActive, start, end }: HeaderProps) {
             onOpenChange={(isOpen) => setOverlay(isOpen ? "snooze" : undefined)}
             onSnooze={snoozeUntil}
             extraItems={
-              live &&
-              isHost && (
-                <MenuItem description={t("conversation.snooze.untilBackHint")} onAction={snoozeUntilBack}>
-                  {t("conversation.snooze.untilBack")}
-                </MenuItem>
-              )
+              <>
+                {live && isHost && (
+                  <MenuItem description={t("conversation.snooze.untilBackHint")} onAction={snoozeUntilBack}>
+                    {t("conversation.snooze.untilBack")}
+                  </MenuItem>
+                )}
+                {unsnooze && (
+                  <MenuItem icon={unsnooze.icon} onAction={unsnooze.run}>
+                    {unsnooze.label}
+                  </MenuItem>
+                )}
+              </>
             }
           >
             <IconButton icon={AlarmClock} label={snooze.label} shortcut={snooze.shortcut} />

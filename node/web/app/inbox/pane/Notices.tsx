@@ -5,7 +5,7 @@ import { VerificationMark } from "@/contacts/VerificationMark";
 import { accessTo, isInternal } from "@/conversation/access";
 import { attempt } from "@/conversation/operations";
 import { useChannelAccounts } from "@/conversation/queries";
-import { command, customerName, serverNow, useAdministrators, useCan, useSession } from "@/data";
+import { command, customerName, serverNow, updateConversation, useAdministrators, useCan, useSession } from "@/data";
 import { t } from "@/i18n";
 import { Banner, Button, formatClock, formatDateTime, LinkButton, useNow } from "@/ui";
 import styles from "./Conversation.module.css";
@@ -41,11 +41,12 @@ function InTrash() {
 
 /** The circumstances that an agent should know before replying. */
 export function Notices({ conversation }: { conversation: Conversation }) {
-  const { isWrappingUp } = accessTo(conversation, useSession());
+  const { isWrappingUp, canUpdate } = accessTo(conversation, useSession());
   const { snoozed_until_ms, merged_into, callback, quarantine } = conversation;
   const failing = useChannelAccounts(conversation.channel === "web_chat" ? undefined : 60_000).data?.find(
     ({ channel, state }) => channel === conversation.channel && state !== "running" && state !== "no_agents",
   );
+  const unsnooze = () => attempt(() => updateConversation(conversation.conversation, { status: "open" }));
   return (
     <div className={styles.notices}>
       {isWrappingUp && <WrapUp conversation={conversation} />}
@@ -60,7 +61,18 @@ export function Notices({ conversation }: { conversation: Conversation }) {
         <Banner tone="note">{t("conversation.ticket.notice", { name: customerName(conversation) })}</Banner>
       )}
       {snoozed_until_ms && (
-        <Banner tone="neutral" icon={AlarmClock}>
+        <Banner
+          tone="neutral"
+          icon={AlarmClock}
+          action={
+            canUpdate &&
+            conversation.status === "snoozed" && (
+              <Button size="sm" onPress={unsnooze}>
+                {t("conversation.action.unsnooze")}
+              </Button>
+            )
+          }
+        >
           {t("conversation.snoozedUntil", { time: formatDateTime(snoozed_until_ms) })}
         </Banner>
       )}

@@ -239,6 +239,7 @@ export function useActions(current: Conversation, open: (overlay: Overlay) => vo
     isStarred,
     star: find(isStarred ? "unstar" : "star"),
     snooze: find("snooze"),
+    unsnooze: find("unsnooze"),
     transfer: find("transfer"),
     end: find(isCall ? "endCall" : "endChat"),
   };

@@ -57,6 +57,12 @@ test("task 31: a team lead reports by agent, opens the conversations and exports
     await page.getByRole("menuitem", { name: "Last 7 days" }).click();
     // Today is empty, and the earlier week ends at the current time of day.
     await expect(reports.tile("New conversations")).toContainText(/42\+[\d.]+%vs\. 3[5-7]/);
+    await expect(reports.tile("Backlog")).toBeVisible();
+    await expect(reports.tile("Unresolved")).toHaveCount(0);
+    await expect(page.getByRole("slider", { name: "New and resolved conversations" })).toHaveAttribute(
+      "aria-valuetext",
+      /New conversations 8, Resolved 8,/,
+    );
     await checkScreen(page, "reports-overview");
   });
 
@@ -121,6 +127,10 @@ test("task 31: a team lead reports by agent, opens the conversations and exports
     await reports.choose("Show", "Negative");
     const comments = page.getByRole("region", { name: "Comments" }).getByRole("listitem");
     await expect(comments).toHaveText(Array(5).fill(/^I had to ask twice/));
+    await expect(reports.tile("Response rate")).toContainText("61.9%26 of 42 ended");
+    await expect(reports.tile("NPS")).toHaveCount(0);
+    const distribution = page.getByRole("table", { name: "Rating distribution" }).locator("tbody tr");
+    await expect(distribution).toHaveText(["5/51661.5%", "4/5519.2%", "3/500%", "2/5519.2%", "1/500%"]);
     await checkScreen(page, "reports-satisfaction");
 
     // Both periods have seven points from 0 to 100%, so only the labels tell the axes apart.
@@ -205,8 +215,12 @@ test("the numbers of Agent time open their intervals", async ({ workspace, sue, 
   const page = await open(sue, "/reports/workload?period=today");
   const reports = reportsPage(page);
   const rows = reports.sheet.getByRole("row");
+  const totals = page.getByRole("table", { name: "Time by status" });
+  await expect(totals.getByRole("columnheader")).toContainText(["Available", "Lunch"]);
+  await expect(totals.getByRole("row", { name: /^Mia Berg/ })).toHaveCount(1);
   await reports.tile("Online time").getByRole("link").first().click();
   await expect(rows.filter({ hasText: "Mia Berg" })).toContainText(["Available", "Lunch", "Available"]);
+  await expect(rows.filter({ hasText: "Mia Berg" }).last()).toContainText("Ongoing");
   await expect(reports.sheet.getByRole("columnheader")).toHaveText(["Agent", "Status", "Start", "End", "Duration"]);
   await checkScreen(page, "reports-status-intervals");
   await page.keyboard.press("Escape");

@@ -180,4 +180,7 @@ pub(crate) struct AgentInterval {
     pub value: f64,
     /// The denominator of `value`: offers for `offer_acceptance`, otherwise milliseconds. It is `null` for a duration.
     pub weight: Option<u64>,
+    /// Whether the agent is still in this status. The interval then ends at the time of the request, and the report's
+    /// number can be up to 15 minutes behind it.
+    pub ongoing: bool,
 }

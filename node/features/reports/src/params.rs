@@ -198,4 +198,7 @@ list_params!(IntervalParams {
     /// The `key` of the number's metric.
     #[param(example = "online_time")]
     pub metric: String,
+    /// Whether to combine each agent's intervals of one status into a single item, from the first start to the last end.
+    /// The `value` is then the total time in that status, and all items are on one page. Only for `online_time`.
+    pub by_status: Option<bool>,
 });

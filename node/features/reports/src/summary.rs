@@ -372,6 +372,9 @@ impl<'a> Report<'a> {
         let (tenant, limit) = (self.identity.tenant, page_limit(params.limit, LIST_PAGE_MAX)?);
         let selection = self.selection_at(params.position()).await?;
         let list = workload::IntervalList::new(self.state, tenant, &self.period.zone, selection, &params.metric)?;
+        if params.by_status == Some(true) {
+            return list.by_status().await;
+        }
         list.page(params.cursor.as_deref(), limit).await
     }
 

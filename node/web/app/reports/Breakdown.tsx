@@ -4,7 +4,16 @@ import { GoalValue } from "@/charts";
 import { locale, t } from "@/i18n";
 import { Avatar, ChannelIcon, EmptyState, Panel, Select, Table, Tooltip, usePager } from "@/ui";
 import { changeOf, formatValue } from "./format";
-import { DIMENSIONS, dimensionsOf, hasList, type Metric, oneOf, SERVICE_LEVEL, type Summary } from "./model";
+import {
+  DIMENSIONS,
+  dimensionsOf,
+  hasList,
+  type Metric,
+  oneOf,
+  SERVICE_LEVEL,
+  type Summary,
+  shownMetrics,
+} from "./model";
 import styles from "./Reports.module.css";
 import { useReportUrl } from "./useReportUrl";
 
@@ -52,7 +61,7 @@ export function Breakdown({ summary }: { summary: Summary }) {
   const isWide = metrics.length > COLUMNS_MAX && report !== "business";
   const showsAll = !isWide || search.get("columns") === "all";
   const isMain = ({ key, headline }: Metric) => headline || (query.channel === "voice" && CALL_METRICS.includes(key));
-  const columns = metrics.filter((metric) => showsAll || isMain(metric) || metric.key === sort);
+  const columns = shownMetrics(summary).all.filter((metric) => showsAll || isMain(metric) || metric.key === sort);
 
   function heading(key: string, label: string, definition?: string) {
     const Arrow = isAscending ? ArrowUp : ArrowDown;

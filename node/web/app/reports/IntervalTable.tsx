@@ -10,7 +10,7 @@ import type { useAgentIntervals } from "./queries";
 import styles from "./Reports.module.css";
 import { useReportUrl } from "./useReportUrl";
 
-function presenceName(presence?: Presence | null): string {
+export function presenceName(presence?: Presence | null): string {
   if (!presence) return t("reports.intervals.online");
   if (typeof presence === "object" && "disconnected" in presence) return t("reports.intervals.disconnected");
   return statusName(statusOf(presence));
@@ -52,12 +52,12 @@ export function IntervalTable({ metric, result }: { metric: Metric; result: Retu
                 </tr>
               </thead>
               <tbody>
-                {intervals.map(({ agent, agent_name, status, start_ms, end_ms, value, weight }) => (
+                {intervals.map(({ agent, agent_name, status, start_ms, end_ms, value, weight, ongoing }) => (
                   <tr key={`${agent} ${start_ms}`}>
                     <th scope="row">{agent_name ?? t("reports.intervals.deletedAgent")}</th>
                     {hasStatus && <td>{presenceName(status)}</td>}
                     <td>{dateTime.format(start_ms)}</td>
-                    <td>{time.format(end_ms)}</td>
+                    <td>{ongoing ? t("reports.intervals.ongoing") : time.format(end_ms)}</td>
                     <td data-numeric>{formatValue(metric, value)}</td>
                     {hasWeight && <td data-numeric>{formatWeight(weight ?? 0)}</td>}
                   </tr>

@@ -5,10 +5,12 @@ import { Breakdown } from "./Breakdown";
 import { Comments } from "./Comments";
 import { HandoffReasons } from "./insights/HandoffReasons";
 import { ListSheet } from "./ListSheet";
-import type { Summary } from "./model";
+import { type Summary, shownMetrics } from "./model";
 import { useSummary } from "./queries";
+import { RatingDistribution, ResponseRate } from "./Ratings";
 import { Definitions, ExportMenu } from "./ReportActions";
 import { SaveReport } from "./SaveReport";
+import { StatusTotals } from "./StatusTotals";
 import { Toolbar } from "./Toolbar";
 import { Trend } from "./Trend";
 import { useReportUrl } from "./useReportUrl";
@@ -24,7 +26,7 @@ export function ReportPage() {
   const actions = result.data && (
     <>
       {result.isPlaceholderData && <Spinner />}
-      <Definitions terms={[...result.data.metrics, { label: t("reports.counting"), definition: counting }]} />
+      <Definitions terms={[...shownMetrics(result.data).all, { label: t("reports.counting"), definition: counting }]} />
       <SaveReport />
       <ExportMenu summary={result.data} />
     </>
@@ -41,7 +43,9 @@ export function ReportPage() {
             )}
             <SetupHint summary={summary} />
             {isTableFirst && <Breakdown summary={summary} />}
-            <Trend summary={summary} />
+            <Trend summary={summary} extraTile={report === "satisfaction" && <ResponseRate summary={summary} />} />
+            {report === "satisfaction" && <RatingDistribution />}
+            {report === "workload" && <StatusTotals />}
             {!isTableFirst && <Breakdown summary={summary} />}
             {report === "satisfaction" && <Comments />}
             {report === "bots" && <HandoffReasons />}

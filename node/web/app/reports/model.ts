@@ -56,6 +56,30 @@ export function hasList(report: ReportKind, metric: Metric, number?: Schemas["Re
   return metric.unit === "duration" ? Boolean(number?.value) : number?.value != null;
 }
 
+const NPS_METRICS = ["nps", "nps_answers", "promoters", "detractors"];
+
+/** Returns the value of a metric for a whole period. */
+export const totalOf = ({ metrics }: Summary, period: Summary["previous"], key: string) =>
+  period?.totals[metrics.findIndex((metric) => metric.key === key)];
+
+/**
+ * Returns the metrics for the screen, and those of them that have a tile. NPS is left out if nobody answered it. The
+ * backlog replaces Unresolved, which looks like the same number but compares poorly: an earlier period had longer to finish.
+ */
+export function shownMetrics(summary: Summary) {
+  const { metrics, current, previous } = summary;
+  const hasNps = [current, previous].some((period) => totalOf(summary, period, "nps_answers")?.value);
+  const backlog = metrics.find(({ key }) => key === "backlog");
+  const shown = (some: Metric[]) => [
+    ...new Set(
+      some
+        .filter(({ key }) => hasNps || !NPS_METRICS.includes(key))
+        .map((metric) => (metric.key === "unresolved" && backlog ? backlog : metric)),
+    ),
+  ];
+  return { all: shown(metrics), headlines: shown(metrics.filter(({ headline }) => headline)) };
+}
+
 /** The parameters that take several values of a dimension, separated by commas. */
 export const LISTS: Partial<Record<string, "agents" | "teams" | "queues" | "channels" | "tags">> = {
   agent: "agents",

@@ -267,6 +267,7 @@ async fn invalid_parameters_are_rejected() {
         "agent-intervals?metric=online_time",
         "agent-intervals?report=workload&metric=created",
         "agent-intervals?report=workload&metric=online_time&cursor=x",
+        "agent-intervals?report=workload&metric=busy_time&by_status=true",
         "conversations?metric=created&point=2",
         "conversations?metric=created&previous=true&compare=none",
     ] {

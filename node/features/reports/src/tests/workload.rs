@@ -101,6 +101,19 @@ async fn online_time_lists_each_status_with_its_start_and_end() {
 }
 
 #[tokio::test]
+async fn online_time_has_a_total_for_each_status() {
+    let fixture = fixture().await;
+    let query = format!("metric=online_time&row={AIKO}&by_status=true");
+    let list = intervals(&fixture, &supervisor(), &query).await;
+    let summary = list.iter().map(|one| {
+        let minutes = (one["value"].as_f64().unwrap() / 60_000.0).round();
+        json!([one["status"], minutes, one["ongoing"]])
+    });
+    let expected = json!([["available", 122.0, false], [{"away": "lunch"}, 60.0, false]]);
+    assert_eq!(Value::from_iter(summary), expected);
+}
+
+#[tokio::test]
 async fn a_status_is_divided_at_local_midnight() {
     let fixture = fixture().await;
     // Midnight in Tehran is at 20:30 UTC.

@@ -12,6 +12,7 @@ use jiff::tz::TimeZone;
 use routing::ids::{AgentId, Millis, TenantId};
 use routing::report::Ratio;
 use routing::view::Presence;
+use runtime::clock::now_ms;
 use runtime::problem::Problem;
 
 use super::{Formula, METRICS, ONLINE_TIME, kpi_query};
@@ -84,6 +85,33 @@ impl<'a> IntervalList<'a> {
         })
     }
 
+    /// Returns the total time of each agent in each status.
+    pub(crate) async fn by_status(&self) -> Result<AgentIntervalPage, Problem> {
+        if self.metric.0 != ONLINE_TIME {
+            let detail = "by_status: only `online_time` has statuses";
+            return Err(Problem::bad_request("bad_parameter", detail));
+        }
+        let mut agents = BTreeMap::<AgentId, Vec<AgentInterval>>::new();
+        for day in self.days_with_data().await? {
+            for interval in self.statuses(day).await? {
+                let totals = agents.entry(interval.agent).or_default();
+                if let Some(total) = totals.iter_mut().find(|total| has_same_status(total, &interval)) {
+                    total.value += interval.value;
+                    total.end_ms = interval.end_ms;
+                    total.ongoing = interval.ongoing;
+                } else {
+                    totals.push(interval);
+                }
+            }
+        }
+        let mut intervals: Vec<AgentInterval> = agents.into_values().flatten().collect();
+        intervals.sort_by_key(|interval| (interval.start_ms, interval.agent));
+        Ok(AgentIntervalPage {
+            intervals,
+            next_cursor: None,
+        })
+    }
+
     /// Returns whether a line adds anything to the number.
     fn contributes(&self, line: &ReportLine) -> bool {
         let (_, unit, formula) = self.metric;
@@ -143,6 +171,7 @@ impl<'a> IntervalList<'a> {
                 end_ms,
                 value: of as f64 / all as f64,
                 weight: (unit != ReportUnit::Duration).then_some(all as u64),
+                ongoing: false,
             })
         });
         Ok(intervals.collect())
@@ -161,11 +190,22 @@ impl<'a> IntervalList<'a> {
                 history.push((at_ms.max(from_ms), presence));
             }
         }
+        let present_ms = now_ms();
         let mut intervals = Vec::new();
         for (_, line) in lines {
             let Some(agent) = line.key.agent else { continue };
             let history = histories.remove(&agent).unwrap_or_default();
-            for (status, (start_ms, end_ms)) in online_spans(history, day, line.metrics.time.signed_in_ms) {
+            // An agent without a name was deleted, and has no current status.
+            let running = history.last().cloned().filter(|(at_ms, status)| {
+                *status != Presence::Offline && line.name.is_some() && (*at_ms..until_ms).contains(&present_ms)
+            });
+            let running_since_ms = running.as_ref().map(|(at_ms, _)| *at_ms);
+            let mut spans = online_spans(history, day, line.metrics.time.signed_in_ms);
+            if let Some((since_ms, status)) = running {
+                spans.retain(|(_, (start_ms, _))| *start_ms < since_ms);
+                spans.push((Some(status), (since_ms, present_ms)));
+            }
+            for (status, (start_ms, end_ms)) in spans {
                 intervals.push(AgentInterval {
                     agent,
                     agent_name: line.name.clone(),
@@ -174,11 +214,20 @@ impl<'a> IntervalList<'a> {
                     end_ms,
                     value: (end_ms - start_ms) as f64,
                     weight: None,
+                    ongoing: running_since_ms == Some(start_ms),
                 });
             }
         }
         intervals.sort_by_key(|interval| (interval.start_ms, interval.agent));
         Ok(intervals)
+    }
+}
+
+/// Compares the statuses of two intervals. All disconnections count as one status, although their deadlines differ.
+fn has_same_status(one: &AgentInterval, other: &AgentInterval) -> bool {
+    match (&one.status, &other.status) {
+        (Some(Presence::Disconnected { .. }), Some(Presence::Disconnected { .. })) => true,
+        (left, right) => left == right,
     }
 }
 

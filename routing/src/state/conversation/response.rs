@@ -196,22 +196,6 @@ pub(crate) fn customer_returned(row: &mut Conversation, at_ms: Millis) {
     row.owe_response(at_ms);
 }
 
-/// Drops the next response of a conversation that was resolved after a person had replied. Its last message, such as a
-/// thank-you, was settled by that.
-pub(crate) fn settle(row: &mut Conversation) {
-    let is_settled = row.resolved && row.has_agent_reply() && row.tracking.extended.owed == OwedResponse::Next;
-    let Some(state) = row.responses_mut() else { return };
-    if !is_settled || state.has_only_bot_reply {
-        return;
-    }
-    (state.owed, state.has_message) = (None, false);
-    row.tracking.extended.owed = OwedResponse::Nothing;
-    row.service.ended_unanswered = false;
-    if let Some(sla) = row.tracking.sla.as_mut().map(Arc::make_mut) {
-        sla.clocks[SlaMetric::NextResponse as usize].reset();
-    }
-}
-
 /// Makes a merge's target as overdue as its source was before it was closed.
 pub(crate) fn merge(target: &mut Conversation, source: &Conversation) {
     let owed = source.responses().and_then(|state| state.owed.zip(state.owed_ms()));

@@ -1,6 +1,6 @@
 //! The changes of status that staff make: snoozing, setting to pending, reopening and discarding.
 
-use super::{close, offer, ownership, reopening, reroute, response, snooze, start, transfer};
+use super::{close, offer, ownership, reopening, reroute, snooze, start, transfer};
 use crate::command::factor::Factor;
 use crate::command::{Author, Principal, Schedule, ScheduleUntil};
 use crate::event::{CloseOutcome, EntryKind, Event, OfferOutcome, Phase};
@@ -121,11 +121,6 @@ pub(crate) fn undo_or_reopen(
     let row = d.conversation(id)?;
     let is_recent = row.service.ended_at_ms >= Some(d.at_ms.saturating_sub(limits::UNDO_CLOSE_MS));
     let closure = row.triage().closure.clone().filter(|_| is_recent);
-    // An assignee who has just ended a chat may have missed its last message, which is then still owed a response.
-    let is_correction = closure.is_some() || (is_recent && assignee == row.assignee());
-    if !is_correction {
-        response::settle(d.conversation_mut(id)?);
-    }
     reopen(d, id, assignee)?;
     d.conversation_mut(id)?.update_triage(|triage| triage.closure = closure);
     Ok(())

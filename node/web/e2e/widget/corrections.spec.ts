@@ -57,7 +57,7 @@ test("a customer edits, quotes and deletes messages, and changes their name and 
   await expect.poll(() => mia.conversation(id)).toMatchObject({ rating: 5 });
 });
 
-test("a customer views a picture, is told that a second chat continues the first, and is forgotten", async ({
+test("a customer views a picture, sees that a second chat continues the first, and is forgotten", async ({
   chat,
   page,
 }) => {

@@ -24,7 +24,6 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::contact_changes::require_unless_shared;
-use crate::customers::profile;
 
 /// Returns the routes that block contacts.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -141,7 +140,7 @@ async fn set_blocked(
 ) -> Reply<ContactBlock> {
     require_unless_shared(identity, Permission::BlocklistWrite)?;
     let blocked = block.is_some();
-    let contact = profile(state, identity, customer).await?;
+    let contact = scope::visible_contact(&*state.backend, identity, CustomerId(customer)).await?;
     let (status, own) = read(state, identity, &contact).await?;
     if status.blocked == blocked {
         return Ok(Json(status));
@@ -181,7 +180,7 @@ pub async fn get(
     Staff(identity): Staff,
     PathParams(customer): PathParams<String>,
 ) -> Reply<ContactBlock> {
-    let contact = profile(&state, &identity, customer).await?;
+    let contact = scope::visible_contact(&*state.backend, &identity, CustomerId(customer)).await?;
     Ok(Json(read(&state, &identity, &contact).await?.0))
 }
 

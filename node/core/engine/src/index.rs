@@ -25,6 +25,7 @@ mod conditions;
 mod conversations;
 mod counts;
 mod documents;
+mod exclusion;
 mod facts;
 mod filter;
 mod gaps;
@@ -50,5 +51,6 @@ mod tracker;
 mod writer;
 
 pub use self::checkpoints::Offer;
+pub use self::exclusion::RatingExclusion;
 pub use self::indexer::Indexer;
 pub use self::source::ReplicaSource;

@@ -9,7 +9,6 @@
 
 mod cancellation;
 mod context;
-mod exclusion;
 mod facts;
 mod handoff;
 mod metric;
@@ -19,7 +18,6 @@ mod tally;
 pub(crate) use self::cancellation::mentions_cancellation;
 pub(crate) use self::context::Context;
 pub use self::context::{CostRates, Selection};
-pub use self::exclusion::RatingExclusion;
 pub(crate) use self::facts::{BotFacts, Facts};
 pub use self::handoff::HandoffReason;
 pub use self::metric::{Measure, ReportMetric};

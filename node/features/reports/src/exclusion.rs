@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, PathParams};
-use engine::measures::RatingExclusion;
+use engine::index::RatingExclusion;
 use engine::service::receipt::ReceiptBody;
 use engine::service::records::Transaction;
 use engine::service::request_key::RequestKey;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::http::Extensions;
 use engine::actors::sink::Sink;
 use engine::feature::{EntryType, HistoryType};
-use engine::measures::RatingExclusion;
+use engine::index::RatingExclusion;
 use engine::service::subjects::{About, Export, Store, StoredKind};
 use engine::{AppState, Feature};
 use utoipa_axum::router::OpenApiRouter;

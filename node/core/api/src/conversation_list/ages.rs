@@ -38,33 +38,3 @@ impl ConversationListParams {
         criteria.updated.until_ms = criteria.updated.until_ms.into_iter().chain(ago(self.idle_hours)).min();
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn ages_narrow_the_fixed_bounds() {
-        let params = ConversationListParams {
-            started_within_hours: Some(10),
-            closed_within_hours: Some(20),
-            idle_hours: Some(30),
-            ..ConversationListParams::default()
-        };
-        for (fixed, expected) in [(None, [90, 80, 70]), (Some(85), [90, 85, 70]), (Some(5), [90, 80, 5])] {
-            let (mut criteria, at_ms) = (SearchCriteria::default(), fixed.map(|hour: Millis| hour * HOUR_MS));
-            (
-                criteria.started.from_ms,
-                criteria.closed.from_ms,
-                criteria.updated.until_ms,
-            ) = (at_ms, at_ms, at_ms);
-            params.apply_ages(&mut criteria, 100 * HOUR_MS);
-            let bounds = [
-                criteria.started.from_ms,
-                criteria.closed.from_ms,
-                criteria.updated.until_ms,
-            ];
-            assert_eq!(bounds, expected.map(|hour: Millis| Some(hour * HOUR_MS)));
-        }
-    }
-}

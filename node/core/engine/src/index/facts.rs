@@ -11,8 +11,9 @@ use routing::response::{Effect, agent_of};
 use runtime::error::EngineError;
 use runtime::limits::ORDER_TOTAL_MAX;
 
+use super::exclusion::RatingExclusion;
 use crate::feature_history::EntryType;
-use crate::measures::{BotFacts, Facts, HandoffReason, RatingExclusion, is_angry, mentions_cancellation};
+use crate::measures::{BotFacts, Facts, HandoffReason, is_angry, mentions_cancellation};
 use crate::query::{CombinedFeedback, Replica, conversation_summary};
 
 /// The attribute in which the widget reports the value of the visitor's cart.

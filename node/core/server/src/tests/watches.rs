@@ -203,6 +203,13 @@ async fn only_a_watch_with_an_age_is_loaded_again_as_time_passes() {
             .await
             .is_empty()
     );
+    // Of an age and a fixed bound, the narrower applies.
+    for query in [
+        "status=open&idle_hours=72&updated_until_ms=1",
+        "status=open&started_within_hours=72&started_from_ms=1",
+    ] {
+        assert!(numbers(&rig, &sue, query).await.is_empty(), "{query}");
+    }
 
     let has_timer = async |name: &str, params: Value| {
         let request = WatchRequest {

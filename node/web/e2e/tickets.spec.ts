@@ -288,7 +288,7 @@ test("an agent undoes a change of customer", async ({ workspace, mia, open }) =>
   const ui = screen(await open(mia, email.path));
   await ui.act("Change customer");
   await ui.pickContact(/^New customer/, "Otto");
-  await expect(ui.dialog).toContainText(/signed attributes that Paula Marsh gave .* Undo does not restore them/);
+  await expect(ui.dialog).toContainText("signed attributes that Paula Marsh gave in this conversation are removed");
   await ui.submit("Change customer");
   await expect(ui.panel).toContainText("Otto Falk");
   await ui.undo();

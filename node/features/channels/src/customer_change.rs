@@ -1,28 +1,38 @@
 //! The route that gives a conversation to another contact.
+//!
+//! What a change removes is kept in a record while it can be undone. An entry would keep it for as long as the
+//! conversation, where the erasure of the previous customer no longer looks.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use axum::extract::State;
+use engine::actors::sink::{Sink, Subscription};
 use engine::feature::{Audience, EntryType};
 use engine::http::action::ActionRequest;
 use engine::service::addresses::{ChannelDrivers, Destination};
 use engine::service::commands::Start;
+use engine::service::privacy::Subject;
 use engine::service::receipt::ReceiptBody;
-use engine::service::records::Transaction;
+use engine::service::records::{Batch, Collection, KeyRange, Transaction, retry_on_conflict};
+use engine::service::subjects::{About, ErasureReceipt, Export, Retention, StoredKind};
 use engine::service::{privacy, scope};
 use engine::{AppState, Reply, query, routes};
-use protocol::access::{Action, permit_on};
+use futures::future::BoxFuture;
+use protocol::access::{Action, Identity, permit_on};
 use protocol::attribute::Attributes;
 use protocol::attribute::reserved::{self, ReservedAttribute};
+use protocol::conversation::ENTRY_REVISED;
 use routing::command::{Command, CustomerChange, TOKEN_ATTRIBUTES, TicketCommand, Value};
-use routing::event::EntryKind;
+use routing::conversation::channels::ChannelAddress;
+use routing::event::{Entry, EntryKind};
 use routing::helpdesk::Editor;
-use routing::ids::{AgentId, ConversationId, CustomerId, Millis};
+use routing::ids::{AgentId, ConversationId, CustomerId, Millis, Seq, TenantId};
 use routing::platform::holds::HoldTarget;
+use routing::trust::Trust;
 use runtime::clock::now_ms;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 
@@ -42,8 +52,17 @@ const ABOUT_CUSTOMER: [&str; 10] = [
     reserved::RENAMED_CLAIMS,
 ];
 
-/// How long a conversation can be given back to its previous customer without access to that contact, in milliseconds.
+/// How long a change of customer can be undone, in milliseconds.
 const UNDO_MS: Millis = 10 * 60_000;
+const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
+
+/// What each conversation's latest change removed, by conversation. It has only the changes of the last [`UNDO_MS`].
+const PREVIOUS: Collection<PreviousCustomer> = Collection::new("customer_changes.undo");
+
+pub(crate) fn stored_kind() -> StoredKind {
+    let about = About::Mentioned(erase, Export::Withheld("kept only while a change can be undone"));
+    StoredKind::internal_records(PREVIOUS.name(), about).kept_for(Retention::Other("Ten minutes"))
+}
 
 pub(crate) fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(change_customer))
@@ -68,11 +87,6 @@ pub(crate) struct CustomerChanged {
     /// The person who made the change. Absent for an API key.
     #[serde(skip_serializing_if = "Option::is_none")]
     agent: Option<AgentId>,
-    /// The previous customer's [`fingerprint`], and the time until which the change can be undone. The underscore keeps
-    /// it out of the API and the feed.
-    #[serde(rename = "_undo")]
-    #[schema(ignore)]
-    undo: Option<(u64, Millis)>,
 }
 
 impl EntryType for CustomerChanged {
@@ -81,13 +95,105 @@ impl EntryType for CustomerChanged {
     const VERBATIM_FIELDS: &'static [&'static str] = &["agent"];
 }
 
-/// Returns a number by which a conversation recognizes a customer whose ID it may no longer keep.
-fn fingerprint(conversation: ConversationId, customer: &CustomerId) -> u64 {
-    let digest = Sha256::digest(format!("{conversation}/{}", customer.0).as_bytes());
-    digest
-        .iter()
-        .take(8)
-        .fold(0, |number, byte| (number << 8) | u64::from(*byte))
+/// The customer whom a conversation had before a change, and what the change removed.
+#[derive(Serialize, Deserialize)]
+struct PreviousCustomer {
+    conversation: ConversationId,
+    customer: CustomerId,
+    /// The IDs that the conversation had before `customer`.
+    earlier: Vec<CustomerId>,
+    to: Option<ChannelAddress>,
+    attributes: BTreeMap<String, (Value, Trust)>,
+    /// The last entry of the transcript before the change.
+    seen: Seq,
+    until_ms: Millis,
+}
+
+impl PreviousCustomer {
+    /// Returns whether an entry was redacted since the change. The attributes may then repeat the removed text.
+    fn precedes_redaction(&self, entries: &[Entry]) -> bool {
+        let later = entries.iter().filter(|entry| entry.seq > self.seen);
+        // An author's edit also ends with a `Redacted` entry, but it is not a redaction.
+        let counts = later.map(|entry| match &entry.kind {
+            EntryKind::Redacted { .. } => 1,
+            EntryKind::Feature(feature) if feature.kind == ENTRY_REVISED => -1,
+            _ => 0,
+        });
+        counts.sum::<i64>() > 0
+    }
+}
+
+/// Deletes the records for which `is_unwanted` is true, and returns their number.
+async fn forget(
+    state: &AppState,
+    tenant: TenantId,
+    is_unwanted: &(dyn Fn(&PreviousCustomer) -> bool + Sync),
+) -> Result<usize, Problem> {
+    let (records, mut count) = (state.records(tenant), 0);
+    for listed in records.all(PREVIOUS, KeyRange::all()).await? {
+        if !is_unwanted(&listed.value) {
+            continue;
+        }
+        // Another change may replace the record meanwhile.
+        count += retry_on_conflict(|| async {
+            let found = records.get(PREVIOUS, &listed.key).await?;
+            let Some(record) = found.filter(|record| is_unwanted(&record.value)) else {
+                return Ok(0_usize);
+            };
+            let mut batch = Batch::default();
+            batch.expect(PREVIOUS, &record.key, record.version);
+            batch.delete(PREVIOUS, &record.key);
+            records.commit(batch).await.map(|_| 1)
+        })
+        .await?;
+    }
+    Ok(count)
+}
+
+fn erase<'a>(
+    state: &'a AppState,
+    by: &'a Identity,
+    subject: &'a Subject,
+    receipt: &'a mut ErasureReceipt,
+) -> BoxFuture<'a, Result<(), Problem>> {
+    Box::pin(async move {
+        let is_about_subject = |previous: &PreviousCustomer| {
+            let mut ids = previous.earlier.iter().chain([&previous.customer]);
+            // The attributes can name another person, such as a Cc recipient.
+            let mut shared = subject.shared.iter();
+            ids.any(|id| subject.customers.contains(id))
+                || shared.any(|it| it.view.conversation == previous.conversation)
+        };
+        let count = forget(state, by.tenant, &is_about_subject).await?;
+        receipt.remove(PREVIOUS.name(), count);
+        Ok(())
+    })
+}
+
+/// Deletes what a change of customer removed, once the change can no longer be undone.
+pub(crate) struct UndoExpiry(pub AppState);
+
+impl Sink for UndoExpiry {
+    fn kind(&self) -> &'static str {
+        "customer_change_expiry"
+    }
+
+    fn collection(&self) -> Option<&'static str> {
+        Some(PREVIOUS.name())
+    }
+
+    fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
+        Box::pin(async move {
+            let is_expired = |previous: &PreviousCustomer| previous.until_ms <= now_ms();
+            loop {
+                let swept = forget(&self.0, subscription.tenant, &is_expired).await;
+                swept.map_err(|problem| anyhow::anyhow!("{}", problem.detail))?;
+                if !subscription.sleep(SWEEP_INTERVAL).await {
+                    return Ok(());
+                }
+            }
+        })
+    }
 }
 
 /// Returns whether an attribute would be wrong for another customer. That includes all that their token said.
@@ -106,7 +212,8 @@ fn describes_customer(name: &str) -> bool {
 /// replies are held. If both contacts are the same person, merge the contacts instead.
 ///
 /// For 10 minutes you can give the conversation back, even if it was the only one through which you saw the previous
-/// contact. That does not restore the removed attributes.
+/// contact. That restores the address for replies, and the removed attributes unless an entry was redacted meanwhile.
+/// Erasing the previous contact ends this period.
 ///
 /// # Errors
 /// Returns `unknown_customer` if the contact does not exist or is hidden from you, `legal_hold` if the conversation is
@@ -131,12 +238,11 @@ async fn change_customer(
     permit_on(identity, Action::Read, &view)?;
     let customer = CustomerId(request.customer);
     let entries = privacy::entries(&state, tenant, conversation).await?;
-    let last = (entries.iter().rev()).find_map(|entry| CustomerChanged::from_entry(&entry.kind));
-    let is_undo = last
-        .and_then(|last| last.undo)
-        .is_some_and(|(previous, until_ms)| previous == fingerprint(conversation, &customer) && now_ms() < until_ms);
+    let (records, key) = (state.records(tenant), conversation.to_string());
+    let undone = records.get(PREVIOUS, &key).await?;
+    let undone = undone.filter(|record| record.value.customer == customer && now_ms() < record.value.until_ms);
     // A contact who has lost their only conversation is hidden from most agents, and a visitor has no record at all.
-    let customer = if is_undo {
+    let customer = if undone.is_some() {
         customer
     } else {
         scope::check_contact(&*state.backend, identity, &customer).await?;
@@ -151,10 +257,15 @@ async fn change_customer(
 
     let channel = view.channel.clone();
     let mut start = Start::new(identity, customer, channel, Attributes::default(), None)?;
-    let mut to = None;
-    if let Some(current) = state.query(tenant, query::ReplyAddress(conversation)).await? {
+    let current = state.query(tenant, query::ReplyAddress(conversation)).await?;
+    let account = current.as_ref().map(|current| &current.account);
+    let mut to = undone.as_ref().and_then(|record| record.value.to.clone());
+    to = to.filter(|to| request.address.is_none() && account == Some(&to.account));
+    if to.is_none()
+        && let Some(account) = account
+    {
         let destination = Destination {
-            account: Some(current.account.to_string()),
+            account: Some(account.to_string()),
             address: request.address,
             external: false,
         };
@@ -165,8 +276,20 @@ async fn change_customer(
     }
     let company = state.query(tenant, start.company_query()).await?;
     start.set_company(company.filter(|_| !start.customer.is_unverified()));
-    let stale = view.attributes.keys().filter(|name| describes_customer(name));
-    let mut attributes: BTreeMap<String, Option<Value>> = stale.map(|name| (name.clone(), None)).collect();
+    let mut removed = BTreeMap::new();
+    for (name, value) in view.attributes.iter().filter(|(name, _)| describes_customer(name)) {
+        let trust = view.features.automated_attributes.of(name);
+        removed.insert(name.clone(), (value.clone(), trust));
+    }
+    let mut restored = match &undone {
+        Some(record) if !record.value.precedes_redaction(&entries) => record.value.attributes.clone(),
+        _ => BTreeMap::new(),
+    };
+    restored.retain(|name, _| !start.attributes.contains_key(name));
+    let mut attributes: BTreeMap<String, Option<Value>> = removed.keys().map(|name| (name.clone(), None)).collect();
+    for (name, (value, _)) in &restored {
+        attributes.insert(name.clone(), Some(value.clone()));
+    }
     attributes.extend(start.attributes.into_iter().map(|(name, value)| (name, Some(value))));
     let mut earlier = Vec::new();
     for entry in entries {
@@ -174,6 +297,15 @@ async fn change_customer(
             earlier.push(was);
         }
     }
+    let previous = PreviousCustomer {
+        conversation,
+        customer: view.customer.clone(),
+        earlier: earlier.clone(),
+        to: current,
+        attributes: removed,
+        seen: view.last_seq,
+        until_ms: now_ms() + UNDO_MS,
+    };
     let change = CustomerChange {
         conversation,
         editor: Editor {
@@ -186,9 +318,18 @@ async fn change_customer(
         attributes,
     };
     let mut transaction = Transaction::with_command(Command::Ticket(TicketCommand::ChangeCustomer(Box::new(change))));
+    // The command alone would mark what a bot copied from the customer as verified.
+    for (name, (_, trust)) in &restored {
+        transaction.state_trust(name, *trust);
+    }
+    if let Some(record) = &undone {
+        transaction.records.expect(PREVIOUS, &key, record.version);
+    }
+    transaction
+        .records
+        .put_for_conversation(PREVIOUS, &key, &previous, conversation);
     let agent = identity.agent();
-    let undo = Some((fingerprint(conversation, &view.customer), now_ms() + UNDO_MS));
-    transaction.add_entry(conversation, &CustomerChanged { agent, undo });
-    let command = state.records(tenant).prepare(transaction).await?;
+    transaction.add_entry(conversation, &CustomerChanged { agent });
+    let command = records.prepare(transaction).await?;
     action.submit(command).await
 }

@@ -17,7 +17,7 @@ use tokio::runtime::Handle;
 use utoipa_axum::router::OpenApiRouter;
 use webhooks::pages::FeedCaches;
 
-use crate::customer_change::{self, CustomerChanged};
+use crate::customer_change::{self, CustomerChanged, UndoExpiry};
 use crate::delivery::OutboundChannels;
 use crate::email::mailboxes::MailboxCache;
 use crate::email::monitor::MailboxMonitor;
@@ -68,6 +68,7 @@ impl Feature for ChannelsFeature {
         let about = About::Conversation(Export::Included);
         let mut kinds = Vec::from(scheduled::stored_kinds());
         kinds.push(widget::visit::STORED_KIND);
+        kinds.push(customer_change::stored_kind());
         kinds.push(StoredKind::records(SIGNATURES.name(), About::Staff).kept_for(Retention::UNTIL_DELETED));
         kinds.push(StoredKind::new(Store::History, CustomerChanged::KIND, about));
         kinds
@@ -111,6 +112,7 @@ impl Feature for ChannelsFeature {
                 pages: state.extension::<FeedCaches>().clone(),
             }),
             Arc::new(ScheduledReplies(state.clone())),
+            Arc::new(UndoExpiry(state.clone())),
             Arc::new(MailboxMonitor(state.clone())),
             Arc::new(MediaDownloads::new(state.clone())),
         ]

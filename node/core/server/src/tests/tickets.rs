@@ -7,7 +7,7 @@ use routing::command::Command;
 use runtime::clock::now_ms;
 use serde_json::{Value, json};
 use testing::uploads::send;
-use testing::{AIKO, OWN_TENANT, QUEUE, TestNode, TestResponse, agent, customer, supervisor};
+use testing::{AIKO, OWN_TENANT, QUEUE, TestNode, TestResponse, agent, customer, customer_with_attributes, supervisor};
 
 use super::rig;
 
@@ -431,6 +431,85 @@ async fn a_change_of_customer_can_be_undone_although_the_previous_contact_is_hid
     rig.post(&url, &aiko, json!({"customer": "ann"})).await.ok();
     rig.get(&path(&id), &customer("ann")).await.ok();
     assert_eq!(rig.get(&path(&id), &customer("bob")).await.problem().0, 404);
+}
+
+/// Gives Bob a chat in which Ann typed her details. Returns its ID, and the attributes that it had.
+async fn give_anns_chat_to_bob(rig: &TestNode) -> (String, Value) {
+    let ann = customer_with_attributes("ann", json!({"plan": "gold"}));
+    let start = json!({"attributes": {"name": "Ann Okapi", "email": "ann@example.org"}});
+    let started = rig.post("/v1/conversations", &ann, start).await.ok();
+    let id = started["id"].as_str().unwrap().to_owned();
+    say(rig, &id, &ann, "Ann Okapi").await;
+    let before = attributes_of(rig, &id).await;
+    assert_eq!(before["name"], "Ann Okapi");
+    rig.post("/v1/conversations", &customer("bob"), json!({})).await.ok();
+    give(rig, &id, "bob").await.ok();
+    assert!(!attributes_of(rig, &id).await.to_string().contains("Okapi"));
+    (id, before)
+}
+
+async fn give(rig: &TestNode, id: &str, customer: &str) -> TestResponse {
+    let url = format!("{}/customer", path(id));
+    rig.post(&url, &supervisor(), json!({"customer": customer})).await
+}
+
+async fn attributes_of(rig: &TestNode, id: &str) -> Value {
+    rig.get(&path(id), &supervisor()).await.ok()["attributes"].take()
+}
+
+#[tokio::test]
+async fn undoing_a_change_of_customer_restores_their_details() {
+    let rig = rig().await;
+    let (id, before) = give_anns_chat_to_bob(&rig).await;
+    give(&rig, &id, "ann").await.ok();
+    assert_eq!(attributes_of(&rig, &id).await, before);
+}
+
+#[tokio::test]
+async fn undoing_a_change_of_customer_restores_no_redacted_text() {
+    let rig = rig().await;
+    let (id, _) = give_anns_chat_to_bob(&rig).await;
+    let page = rig.get(&format!("{}/entries", path(&id)), &supervisor()).await.ok();
+    let mut all = page["entries"].as_array().unwrap().iter();
+    let message = all.find(|entry| entry["content"]["body"]["text"] == "Ann Okapi");
+    let redact = format!("{}/entries/{}/redact", path(&id), message.unwrap()["seq"]);
+    rig.post(&redact, &supervisor(), json!({})).await.ok();
+    give(&rig, &id, "ann").await.ok();
+    assert!(!attributes_of(&rig, &id).await.to_string().contains("Okapi"));
+}
+
+#[tokio::test]
+async fn erasing_the_previous_customer_erases_what_undo_would_restore() {
+    let rig = rig().await;
+    let (id, _) = give_anns_chat_to_bob(&rig).await;
+    let (records, kept) = (
+        rig.state.records(OWN_TENANT),
+        Collection::<Value>::new("customer_changes.undo"),
+    );
+    assert_eq!(records.all(kept, KeyRange::all()).await.unwrap().len(), 1);
+    rig.call("DELETE", "/v1/contacts/ann", &supervisor(), json!({}))
+        .await
+        .ok();
+    assert!(records.all(kept, KeyRange::all()).await.unwrap().is_empty());
+    assert_eq!(give(&rig, &id, "ann").await.problem(), (404, "unknown_customer"));
+}
+
+#[tokio::test]
+async fn undoing_a_change_of_customer_restores_an_address_that_the_contact_lacks() {
+    let (rig, aiko) = (rig().await, agent("aiko"));
+    add_mailbox(&rig).await;
+    for name in ["ann", "bob"] {
+        rig.post("/v1/conversations", &customer(name), json!({})).await.ok();
+    }
+    let id = log_ticket(&rig, json!({"channel": "email", "to": {"address": "eve@example.org"}})).await;
+    let url = format!("{}/customer", path(&id));
+    for name in ["ann", "bob"] {
+        let change = json!({"customer": name, "address": format!("{name}@example.org")});
+        rig.post(&url, &aiko, change).await.ok();
+    }
+    rig.post(&url, &aiko, json!({"customer": "ann"})).await.ok();
+    let draft = rig.get(&format!("{}/emails/draft", path(&id)), &aiko).await;
+    assert_eq!(draft.json["to"][0]["address"], "ann@example.org");
 }
 
 #[tokio::test]

@@ -7,7 +7,7 @@
 
 use axum::extract::State;
 use axum::http::StatusCode;
-use channels::inbound::redaction::{Removal, redact_copies};
+use channels::inbound::redaction::{Removal, redact_copies, redact_handoff_notes};
 use engine::feature::{Audience, EntryType};
 use engine::http::caller::Caller;
 use engine::http::input::{JsonBody, PathParams};
@@ -234,7 +234,8 @@ async fn split_copies(
     Ok(versions)
 }
 
-/// Replaces one entry of the caller with `body`, and deletes its file and the file's transcript.
+/// Replaces one entry of the caller with `body`. Deletes its file and the file's transcript, and redacts the handoff
+/// notes that may repeat it.
 async fn replace(
     state: &AppState,
     identity: &Identity,
@@ -257,6 +258,13 @@ async fn replace(
             epoch: None,
             repeated: true,
         }));
+    } else {
+        let summarizer = Identity::operator(identity.tenant, "ai_agent");
+        match Box::pin(redact_handoff_notes(state, &summarizer, &entry, Removal::Whole)).await {
+            // A hold keeps the notes as they are, but does not prevent a revision.
+            Err(problem) if problem.code == "legal_hold" => {}
+            result => result?,
+        }
     }
     let deleted = body.text == DELETED;
     let record = StoredRevision {

@@ -1,4 +1,5 @@
-//! Removes a chat message's content from the entries that repeat it: its details, its edits and quotes of it.
+//! Removes a chat message's content from the entries that repeat it: its details, its edits, quotes of it and
+//! an AI agent's summary.
 
 use engine::AppState;
 use engine::query::{self, FileState};
@@ -13,10 +14,15 @@ use routing::conversation::chat::ChannelEvent;
 pub use routing::event::PLACEHOLDER;
 use routing::event::{Entry, EntryKind};
 use routing::ids::{ConversationId, Seq, TenantId};
+use routing::limits::BODY_MAX_BYTES;
 use routing::platform::keys::Slot;
 use runtime::problem::Problem;
 
 use crate::entries_after;
+
+/// How the lines of an AI agent's handoff note begin that can quote or paraphrase a message. The note starts with the
+/// first. The `automation` crate writes these notes, and tests that they are recognized.
+const HANDOFF_LABELS: [&str; 3] = ["Handed off by the AI agent: ", "AI summary: ", "The customer wrote: "];
 
 /// Redacts the copies of an entry in other conversations, but not the entry. The feature that makes them installs it.
 #[derive(Clone, Copy)]
@@ -81,8 +87,8 @@ fn without(event: &ChannelEvent, target: &Entry, removal: Removal<'_>) -> Option
     (details != before).then_some(details)
 }
 
-/// Redacts the `channel_event` entries and the audio transcript that repeat content of `target`. The caller replaces
-/// `target` afterward.
+/// Redacts the `channel_event` entries, the audio transcript and the handoff notes that repeat content of `target`. The
+/// caller replaces `target` afterward.
 ///
 /// # Errors
 /// Returns `legal_hold` if the conversation is under a legal hold. After other errors, it is safe to call again.
@@ -107,6 +113,62 @@ pub async fn redact_copies(
             && let Some(kind) = cleaned(&entry)
         {
             replace(state, identity, &entry, slot, kind).await?;
+        }
+    }
+    Box::pin(redact_handoff_notes(state, identity, target, removal)).await
+}
+
+/// Returns an AI agent's handoff note without what it may have taken from a message, or `None` if `text` is another
+/// note or has nothing to remove. A model can reword a message, so its lines go whatever the `removal`.
+fn handoff_note_without(text: &str, removal: Removal<'_>) -> Option<String> {
+    if !text.starts_with(HANDOFF_LABELS[0]) {
+        return None;
+    }
+    let mut lines = Vec::new();
+    for line in text.split('\n') {
+        let mut line = line.to_owned();
+        if let Some(label) = HANDOFF_LABELS.iter().find(|label| line.starts_with(**label)) {
+            line = format!("{label}{PLACEHOLDER}");
+        } else if let Removal::Part(remove) = removal {
+            remove(&mut line);
+        }
+        lines.push(line);
+    }
+    let mut cleaned = lines.join("\n");
+    cleaned.truncate(cleaned.floor_char_boundary(BODY_MAX_BYTES));
+    (cleaned != text).then_some(cleaned)
+}
+
+/// Redacts the reason, the summary and the quotes in the handoff notes of AI agents that could read `target`. The
+/// articles, tools and actions remain, because staff must still know what was done.
+///
+/// # Errors
+/// Returns `legal_hold` if there is such a note and the conversation is under a legal hold. After other errors, it is
+/// safe to call again.
+pub async fn redact_handoff_notes(
+    state: &AppState,
+    identity: &Identity,
+    target: &Entry,
+    removal: Removal<'_>,
+) -> Result<(), Problem> {
+    if !matches!(target.kind, EntryKind::Message { .. } | EntryKind::File { .. }) || !target.kind.for_customer() {
+        return Ok(());
+    }
+    let (tenant, conversation) = (identity.tenant, target.conversation);
+    let cleaned = |entry: &Entry| match &entry.kind {
+        EntryKind::Note { by, body } => Some((by.clone(), handoff_note_without(&body.text, removal)?)),
+        _ => None,
+    };
+    for listed in entries_after(state, tenant, conversation, target.seq).await? {
+        let seq = listed.seq;
+        if cleaned(&listed).is_some()
+            && let Some((entry, slot)) = state.query(tenant, query::EntryVersion { conversation, seq }).await?
+            && let Some((by, text)) = cleaned(&entry)
+        {
+            let body = Text::plain(text.as_str()).into();
+            let redaction = Redaction::new(&entry, slot, RedactedKind::Note(by), body, identity.principal());
+            let command = Command::Redact(Box::new(redaction));
+            let _ = state.submit(identity, RequestKey::own(), command).await?;
         }
     }
     Ok(())

@@ -25,6 +25,9 @@ pub(super) fn action_line(action: &AiAction) -> String {
 }
 
 /// Returns the note for the person who takes over.
+///
+/// The redaction of a message recognizes the lines that may repeat it by their labels, which
+/// `channels::inbound::redaction` lists.
 pub(super) fn handoff_note(handoff: &AiHandoff, trace: &AiTrace) -> String {
     // Each item stays on one line, so that text from a model or a customer cannot pass for another item.
     let line = |text: &str| Vec::from_iter(text.split_whitespace()).join(" ");

@@ -359,6 +359,37 @@ async fn a_redacted_message_returns_in_neither_the_trace_nor_the_summary() {
 }
 
 #[tokio::test]
+async fn a_handoff_note_loses_a_message_that_is_redacted_edited_or_deleted_later() {
+    for (method, action, body) in [
+        ("POST", "/redact", json!({})),
+        ("POST", "/redact", json!({ "substrings": ["tulip"] })),
+        ("PATCH", "", json!({ "body": { "text": "I forgot my password" } })),
+        ("DELETE", "", Value::Null),
+    ] {
+        let f = Fixture::new(json!({})).await;
+        // A customer can change only a recent message, and the node's clock starts in 1970.
+        let now_ms = runtime::clock::now_ms();
+        f.node.node.began_ms.store(now_ms, std::sync::atomic::Ordering::Relaxed);
+        let steps = [json!({ "action": "handoff", "summary": "Their password is TULIP." })];
+        let turn = f.say("My password is tulip", &steps).await;
+        let before = f.transcript(&supervisor()).await;
+        assert!(
+            before.contains("TULIP") && before.contains("wrote: My password"),
+            "{before}"
+        );
+        let token = match method {
+            "POST" => f.node.session_with_role("owner").await.bearer,
+            _ => customer("ann"),
+        };
+        let url = format!("{}/entries/{}{action}", f.path, turn["seq"]);
+        f.node.call(method, &url, &token, body).await.ok();
+        let after = f.transcript(&supervisor()).await;
+        assert!(!after.to_lowercase().contains("tulip"), "{method}: {after}");
+        assert!(after.contains("Handed off by the AI agent: [redacted]"), "{after}");
+    }
+}
+
+#[tokio::test]
 async fn erasing_the_contact_erases_the_trace() {
     let f = Fixture::new(json!({})).await;
     f.say(RETURNS, &[answer("article:returns", "You have 30 days")]).await;

@@ -11,7 +11,10 @@
 pub(crate) mod routes;
 pub mod sender;
 
+use std::collections::BTreeSet;
+
 use engine::feature::{Audience, EntryType};
+use engine::query::{self, FileState};
 use engine::service::receipt::ReceiptBody;
 use engine::service::records::{Collection, KeyRange, Record, Transaction};
 use engine::service::request_key::RequestKey;
@@ -143,6 +146,22 @@ pub(crate) struct ScheduledReply {
     email: Option<ScheduledEmail>,
 }
 
+impl ScheduledReply {
+    /// Returns the attachments and embedded images.
+    fn files(&self) -> BTreeSet<FileId> {
+        let Some(email) = &self.email else {
+            return BTreeSet::new();
+        };
+        let mut files = BTreeSet::from_iter(email.attachments.iter().copied());
+        if self.body.media_type == text::markdown::MEDIA_TYPE {
+            for url in text::markdown::image_urls(&self.body.text) {
+                files.extend(url.strip_prefix("cid:").and_then(|id| id.parse::<FileId>().ok()));
+            }
+        }
+        files
+    }
+}
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct StoredReply {
     reply: ScheduledReply,
@@ -265,6 +284,39 @@ fn record_change(
         agent,
     };
     transaction.add_entry(conversation, &entry);
+}
+
+/// Deletes the staged files of a canceled or replaced reply, except those that a remaining reply has. No entry refers
+/// to them, so nobody could find them again. The change is already committed, so a failure is only logged.
+async fn release_files(state: &AppState, identity: &Identity, conversation: ConversationId, old: &ScheduledReply) {
+    if let Err(problem) = Box::pin(delete_unused(state, identity, conversation, old.files())).await
+        && problem.code != "legal_hold"
+    {
+        let tenant = identity.tenant;
+        tracing::warn!(%tenant, %conversation, code = problem.code, "failed to delete the files of a scheduled reply");
+    }
+}
+
+async fn delete_unused(
+    state: &AppState,
+    identity: &Identity,
+    conversation: ConversationId,
+    mut unused: BTreeSet<FileId>,
+) -> Result<(), Problem> {
+    if unused.is_empty() {
+        return Ok(());
+    }
+    for record in replies_of(state, identity.tenant, conversation).await? {
+        unused = &unused - &record.value.reply.files();
+    }
+    for file in unused {
+        if let Some(FileState::Whole(head)) = state.query(identity.tenant, query::File(file)).await?
+            && head.staged
+        {
+            files::routes::delete_file(state, identity, &head).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns `stored` with a final status.

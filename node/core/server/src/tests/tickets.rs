@@ -178,6 +178,44 @@ async fn a_scheduled_reply_fails_visibly_and_is_exported_and_erased() {
 }
 
 #[tokio::test]
+async fn a_staged_file_is_deleted_with_the_last_scheduled_email_that_has_it() {
+    let (rig, aiko) = (rig().await, agent("aiko"));
+    add_mailbox(&rig).await;
+    let id = log_ticket(&rig, json!({"channel": "email", "to": {"address": "eve@example.org"}})).await;
+    let mut files = Vec::new();
+    for kind in ["staged", "staged", "staged", "private"] {
+        let upload = format!("{}/files?name=invoice.txt&{kind}=true", path(&id));
+        let stored = send(&rig, "POST", &upload, &aiko, &[], b"100 yen").await;
+        let location = stored.headers()["location"].to_str().unwrap();
+        files.push(location.rsplit('/').next().unwrap().to_owned());
+    }
+    let stored = async || {
+        let mut found = Vec::new();
+        for file in &files {
+            found.push(rig.get(&format!("/v1/files/{file}"), &aiko).await.status == 200);
+        }
+        found
+    };
+    let request = |attachments: &[String], text: &str| {
+        let email = json!({"to": [{"address": "eve@example.org"}], "attachments": attachments});
+        let body = json!({"media_type": "text/markdown", "text": text});
+        json!({"send_at_ms": now_ms() + HOUR_MS, "body": body, "email": email})
+    };
+    let url = format!("{}/scheduled-replies", path(&id));
+    let image = format!("![map](cid:{})", files[0]);
+    let first = rig.post(&url, &aiko, request(&files[1..], &image)).await.ok();
+    let second = rig.post(&url, &aiko, request(&files[1..2], "Again")).await.ok();
+    let [first, second] = [first, second].map(|receipt| format!("{url}/{}", receipt["seq"]));
+
+    rig.call("PUT", &first, &aiko, request(&files[3..], &image)).await.ok();
+    assert_eq!(stored().await, [true, true, false, true]);
+    rig.call("DELETE", &first, &supervisor(), json!({})).await.ok();
+    assert_eq!(stored().await, [false, true, false, true]);
+    rig.call("DELETE", &second, &aiko, json!({})).await.ok();
+    assert_eq!(stored().await, [false, false, false, true]);
+}
+
+#[tokio::test]
 async fn a_scheduled_email_keeps_its_recipients_and_files() {
     let (rig, aiko) = (rig().await, agent("aiko"));
     add_mailbox(&rig).await;

@@ -24,7 +24,7 @@ use utoipa_axum::router::OpenApiRouter;
 
 use super::{
     REPLIES, ScheduledEmail, ScheduledReply, ScheduledReplyStatus, StoredReply, command_for, commit, ended,
-    is_window_closed, record_change, replies_of, reply_key, send,
+    is_window_closed, record_change, release_files, replies_of, reply_key, send,
 };
 
 /// The maximum number of unsent replies in one conversation.
@@ -118,7 +118,8 @@ async fn schedule_reply(
 
 /// Replaces a scheduled reply.
 ///
-/// You become its author. A reply that was held or has failed is scheduled again.
+/// You become its author. A reply that was held or has failed is scheduled again. Staged files that it no longer has are
+/// deleted, as when it is canceled.
 ///
 /// # Errors
 /// Returns `unknown_scheduled_reply` if the reply has been sent or canceled. Otherwise fails like scheduling a reply.
@@ -131,7 +132,7 @@ async fn schedule_reply(
     responses((status = 200, body = ReceiptBody)),
     extensions(
         ("x-permission" = json!("conversations:handle | conversations:write")),
-        ("x-audit" = json!("sometimes: view"))
+        ("x-audit" = json!("sometimes: view | delete_file"))
     )
 )]
 async fn replace_scheduled_reply(
@@ -229,11 +230,16 @@ async fn save(
     let mut transaction = Transaction::default();
     transaction.expect_last_entry(conversation, view.last_seq);
     record_change(&mut transaction, conversation, old.as_ref(), &stored, identity.agent());
-    commit(state, identity, key, transaction, stored.reply.status).await
+    let receipt = commit(state, identity, key, transaction, stored.reply.status).await?;
+    if let Some(old) = &old {
+        release_files(state, identity, conversation, &old.value.reply).await;
+    }
+    Ok(receipt)
 }
 
 /// Cancels a scheduled reply, and deletes its text.
 ///
+/// Its staged files are deleted too, unless another scheduled reply has them or the conversation is under a legal hold.
 /// You can cancel your own replies, and all those in a conversation in which you may reply.
 ///
 /// # Errors
@@ -245,7 +251,10 @@ async fn save(
         ("seq" = u64, Path, description = "The ID of the scheduled reply.")
     ),
     responses((status = 200, body = ReceiptBody)),
-    extensions(("x-permission" = json!("conversations:handle | conversations:write")), ("x-audit" = json!("none")))
+    extensions(
+        ("x-permission" = json!("conversations:handle | conversations:write")),
+        ("x-audit" = json!("sometimes: delete_file"))
+    )
 )]
 async fn cancel_scheduled_reply(
     State(state): State<AppState>,
@@ -263,7 +272,9 @@ async fn cancel_scheduled_reply(
         let canceled = ended(&record.value, ScheduledReplyStatus::Canceled);
         let (mut transaction, agent) = (Transaction::default(), identity.agent());
         record_change(&mut transaction, conversation, Some(&record), &canceled, agent);
-        commit(&state, &identity, key, transaction, canceled.reply.status).await
+        let receipt = commit(&state, &identity, key, transaction, canceled.reply.status).await?;
+        release_files(&state, &identity, conversation, &canceled.reply).await;
+        Ok(receipt)
     })
     .await
 }

@@ -69,7 +69,7 @@ function isBlocked(item: Outgoing): boolean {
 }
 
 /** Turns an item back into a draft. The changes of status that waited for it fail if it has, and are otherwise dropped. */
-function restoreDraft(item: OutgoingMessage | OutgoingEmail, error?: string): void {
+function restoreDraft(item: OutgoingMessage | OutgoingEmail, error?: string, isRefused = false): void {
   const { conversation = NEW_EMAIL, mode, draft = {}, files } = item;
   withdrawn.emit(item);
   for (const other of outgoingIn(conversation, "sending")) {
@@ -78,8 +78,8 @@ function restoreDraft(item: OutgoingMessage | OutgoingEmail, error?: string): vo
     else deleteOutgoing(other.id);
   }
   if (item.kind === "email") {
-    // The next attempt uploads the files again. Once the request was made, they may belong to a sent email.
-    for (const { uploaded: file } of item.posted ? [] : files) {
+    // The next attempt uploads the files again. Unless the request was refused, they may belong to a sent email.
+    for (const { uploaded: file } of item.posted && !isRefused ? [] : files) {
       if (file) unwrap(api.DELETE("/v1/files/{file}", { params: { path: { file } } })).catch(console.warn);
     }
     const restored = { ...draft, error, sendAt: item.sendAt };
@@ -118,7 +118,7 @@ function fail(item: Outgoing, error: unknown, wasPosted = false): void {
   // A draft would be out of reach in a conversation that the user can no longer open.
   const isLost = Boolean(item.conversation) && (status === 404 || code === "unknown_conversation");
   const needsEditor = !isLost && (item.kind === "email" || item.files.some(({ uploaded }) => !uploaded));
-  if (needsEditor) restoreDraft(item, reason);
+  if (needsEditor) restoreDraft(item, reason, !wasPosted && Boolean(status && status >= 400 && status < 500));
   else keep();
   for (const address of revoked) dropRecipient(item.conversation ?? NEW_EMAIL, address);
   if (item.kind === "email" && !item.conversation)

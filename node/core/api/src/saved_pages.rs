@@ -51,10 +51,19 @@ struct SavedPageList {
 #[serde(deny_unknown_fields)]
 struct SavedPageChange {
     /// The path and query string, which starts with `/reports/` or `/contacts?`.
-    #[schema(max_length = 4000, example = "/reports/agents?period=7d&tag=refund")]
+    #[schema(
+        max_length = 4000,
+        pattern = "^/(reports/|contacts[?])",
+        example = "/reports/agents?period=7d&tag=refund"
+    )]
     path: String,
-    /// The name. A page of the same kind that already has it is replaced. Omit it to remove the page.
-    #[schema(min_length = 1, max_length = 64, example = "Refunds this week")]
+    /// The name, as one line of text. A page of the same kind that already has it is replaced. Omit it to remove the page.
+    #[schema(
+        min_length = 1,
+        max_length = 64,
+        pattern = r"^[^\x00-\x1f\x7f-\x9f]*[^\s\x00-\x1f\x7f-\x9f][^\x00-\x1f\x7f-\x9f]*$",
+        example = "Refunds this week"
+    )]
     name: Option<String>,
 }
 
@@ -126,10 +135,6 @@ async fn change_saved_page(
     JsonBody(SavedPageChange { path, name }): JsonBody<SavedPageChange>,
 ) -> Reply<SavedPageList> {
     let (key, name) = (key_of(&identity)?, name.as_deref().map(str::trim));
-    if name.is_some_and(|name| name.is_empty() || name.contains(char::is_control)) {
-        let detail = "the name must be one line of text";
-        return Err(Problem::invalid("invalid_value", "/name", detail));
-    }
     let Some(section) = SECTIONS.into_iter().find(|start| path.starts_with(*start)) else {
         let detail = "the path must start with `/reports/` or `/contacts?`";
         return Err(Problem::invalid("invalid_value", "/path", detail));

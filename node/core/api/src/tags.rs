@@ -24,8 +24,13 @@ pub fn routes() -> OpenApiRouter<AppState> {
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewTag {
-    /// The tag's name, of at most 64 bytes and without commas.
-    #[schema(min_length = 1, max_length = 64, example = "recall")]
+    /// The tag's name, of at most 64 bytes and without commas or control characters.
+    #[schema(
+        min_length = 1,
+        max_length = 64,
+        pattern = r"^[^,\x00-\x1f\x7f-\x9f]*$",
+        example = "recall"
+    )]
     pub name: String,
 }
 

@@ -42,8 +42,13 @@ struct PersonalCannedResponseList {
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct PersonalCannedResponseInput {
-    /// The name, which must differ from those of your other responses.
-    #[schema(min_length = 1, max_length = 64, example = "thanks")]
+    /// The name, as one line of text. It must differ from those of your other responses.
+    #[schema(
+        min_length = 1,
+        max_length = 64,
+        pattern = r"^[^\x00-\x1f\x7f-\x9f]*[^\s\x00-\x1f\x7f-\x9f][^\x00-\x1f\x7f-\x9f]*$",
+        example = "thanks"
+    )]
     name: String,
     /// The content.
     response: CannedResponse,
@@ -80,7 +85,7 @@ async fn list_personal_responses(
 /// 2, 422 `invalid_value` if the ID, name or content is invalid, and 422 `too_large` beyond 200 responses or 512 KiB.
 #[utoipa::path(
     put, path = "/v1/me/canned-responses/{response}", tag = "me", request_body = PersonalCannedResponseInput,
-    params(("response" = String, Path, description = "An ID of your choice, such as a UUID, of up to 64 bytes")),
+    params(("response" = String, Path, max_length = 64, description = "An ID of your choice, such as a UUID, of up to 64 bytes")),
     responses((status = 200, body = PersonalCannedResponse)),
     extensions(("x-permission" = json!("conversations:handle")), ("x-audit" = json!("none")))
 )]
@@ -94,13 +99,6 @@ async fn put_personal_response(
     if id.len() > ID_MAX_BYTES {
         let detail = format!("the ID must have at most {ID_MAX_BYTES} bytes");
         return Err(Problem::unprocessable("invalid_value", detail));
-    }
-    if name.is_empty() || name.contains(char::is_control) {
-        return Err(Problem::invalid(
-            "invalid_value",
-            "/name",
-            "the name must be one line of text",
-        ));
     }
     if let Some((field, detail)) = response.validation_error() {
         return Err(Problem::invalid("invalid_value", format!("/response/{field}"), detail));

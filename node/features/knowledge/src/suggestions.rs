@@ -22,8 +22,6 @@ use crate::drafts::{self, DRAFTS, Draft, HEADERS};
 const NAMESAKES_MAX: usize = 50;
 /// The number of one person's suggestions that can wait for an editor.
 const WAITING_MAX: usize = 50;
-const TITLE_MAX_CHARS: usize = 200;
-const TEXT_MAX_CHARS: usize = 20_000;
 
 pub(crate) fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(suggest_article))
@@ -34,13 +32,13 @@ pub(crate) fn routes() -> OpenApiRouter<AppState> {
 #[serde(deny_unknown_fields)]
 struct ArticleSuggestionRequest {
     /// The language code of the title and the text.
-    #[schema(example = "en")]
+    #[schema(pattern = "^[a-z]{2,3}(-[A-Za-z0-9]{2,8})*$", max_length = 35, example = "en")]
     language: String,
     /// The title.
-    #[schema(min_length = 1, max_length = 200)]
+    #[schema(min_length = 1, max_length = 200, pattern = r"[^\s\x00-\x1f\x7f-\x9f]")]
     title: String,
     /// The body, as Markdown. Erasing a contact does not change it, so leave out customers' details.
-    #[schema(min_length = 1, max_length = 20_000)]
+    #[schema(min_length = 1, max_length = 20_000, pattern = r"[^\s\x00-\x1f\x7f-\x9f]")]
     text: String,
 }
 
@@ -123,15 +121,6 @@ async fn suggest_article(
     JsonBody(request): JsonBody<ArticleSuggestionRequest>,
 ) -> Reply<SuggestedArticle> {
     let title = request.title.trim();
-    for (pointer, value, max) in [
-        ("/title", title, TITLE_MAX_CHARS),
-        ("/text", request.text.trim(), TEXT_MAX_CHARS),
-    ] {
-        if !(1..=max).contains(&value.chars().count()) {
-            let detail = format!("must have 1 to {max} characters");
-            return Err(Problem::invalid("invalid_value", pointer, detail));
-        }
-    }
     let article = Article {
         title: [(request.language.clone(), title.to_owned())].into(),
         text: [(request.language.clone(), request.text.clone())].into(),

@@ -525,16 +525,21 @@ async fn create_push_key(
 #[serde(deny_unknown_fields)]
 struct NewNotificationDevice {
     /// A name by which the member recognizes the browser.
-    #[schema(min_length = 1, max_length = 100, example = "Chrome on Android")]
+    #[schema(
+        min_length = 1,
+        max_length = 100,
+        pattern = r"[^\s\x00-\x1f\x7f-\x9f]",
+        example = "Chrome on Android"
+    )]
     name: String,
     /// The URL that the browser's push service issued.
-    #[schema(min_length = 1, max_length = 2048)]
+    #[schema(max_length = 2048, pattern = "^https?://[^ ]+$")]
     endpoint: String,
-    /// The browser's public key, in base64url.
-    #[schema(min_length = 1, max_length = 128)]
+    /// The browser's public key, an uncompressed point on the curve P-256, in base64url.
+    #[schema(pattern = "^[A-Za-z0-9_-]{87}=?$")]
     p256dh: String,
-    /// The browser's authentication secret, in base64url.
-    #[schema(min_length = 1, max_length = 128)]
+    /// The browser's authentication secret of 16 bytes, in base64url.
+    #[schema(pattern = "^[A-Za-z0-9_-]{22}(==)?$")]
     auth: String,
 }
 
@@ -556,14 +561,7 @@ async fn add_device(
     JsonBody(new): JsonBody<NewNotificationDevice>,
 ) -> Reply<NotificationDevice> {
     own_agent(&identity)?;
-    if !(1..=100).contains(&new.name.trim().chars().count()) {
-        return Err(Problem::invalid(
-            "invalid_value",
-            "/name",
-            "the name must have 1 to 100 characters",
-        ));
-    }
-    if new.p256dh.len().max(new.auth.len()) > 128 || !are_valid_keys(&new.p256dh, &new.auth) {
+    if !are_valid_keys(&new.p256dh, &new.auth) {
         let detail = "`p256dh` and `auth` must be the keys of a push subscription, in base64url";
         return Err(Problem::invalid("invalid_value", "/p256dh", detail));
     }

@@ -41,6 +41,9 @@ pub(super) fn refine(mut document: Value) -> Value {
         refine_parameters(operation);
         mark_required_parameter(path, operation);
         mark_binary_bodies(operation);
+        if path == "/v1/canned-responses/files" {
+            operation["requestBody"]["content"]["application/octet-stream"]["schema"]["minLength"] = json!(1);
+        }
     }
     if let Some(schemas) = document["components"]["schemas"].as_object_mut() {
         extract_variant_schemas(schemas);
@@ -70,6 +73,9 @@ pub(super) fn refine(mut document: Value) -> Value {
             days["uniqueItems"] = json!(true);
             days["items"] = json!({"type": "integer", "format": "int32", "minimum": 1, "maximum": 7});
         }
+    }
+    if let Some(quiet_hours) = schemas.get_mut("QuietHours") {
+        quiet_hours["properties"]["days"]["items"]["maximum"] = json!(6);
     }
     mark_optional_bodies(&mut document, &schemas);
     document["components"]["schemas"] = schemas.into();

@@ -57,6 +57,10 @@ pub struct CannedResponse {
 #[serde(deny_unknown_fields)]
 pub struct CannedFile {
     /// The SHA-256 digest of the content, as `POST /v1/canned-responses/files` returns it.
+    #[schema(
+        pattern = "^[0-9a-f]{64}$",
+        example = "2cf24dba5fb0a30e26e83b2ac5b9e29e1b161e5c1fa7425e73043362938b9824"
+    )]
     pub sha256: String,
     /// The file name that the customer sees.
     #[schema(min_length = 1, max_length = 255, example = "returns.pdf")]

@@ -19,6 +19,11 @@ async fn a_name_replaces_only_the_members_own_page_of_the_same_kind() {
     let elsewhere = json!({"name": "Weekly", "path": "https://example.org/reports/"});
     let refused = rig.call("PATCH", PATH, &sue, elsewhere).await;
     assert_eq!(refused.problem(), (422, "invalid_value"));
+    for name in [" \u{3000}", "Two\nlines"] {
+        let page = json!({"name": name, "path": "/reports/agents"});
+        let refused = rig.call("PATCH", PATH, &sue, page).await;
+        assert_eq!(refused.problem(), (422, "invalid_value"));
+    }
     let removal = json!({"path": "/reports/tags?period=7d"});
     let removed = rig.call("PATCH", PATH, &sue, removal).await;
     assert_eq!(removed.ok()["pages"], json!([list]));

@@ -50,6 +50,9 @@ async fn a_personal_response_belongs_to_its_author_and_goes_with_them() {
     put("2", "bye", "Bye").await.ok();
     assert_eq!(put("3", " bye", "Ciao").await.problem(), (409, "already_exists"));
     assert_eq!(put("3", "order", "{{ order }}").await.problem(), (422, "invalid_value"));
+    for name in [" ", "two\nlines"] {
+        assert_eq!(put("3", name, "Ciao").await.problem(), (422, "invalid_value"));
+    }
     put("1", "arigato", "Thanks").await.ok();
     assert_eq!(names(&bert).await, ["arigato", "bye"]);
     assert!(names(&agent("aiko")).await.is_empty());

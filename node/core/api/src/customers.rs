@@ -181,8 +181,9 @@ pub struct ContactListParams {
     pub tagged: Option<bool>,
     /// The ID of the company whose contacts to list.
     pub company: Option<String>,
-    /// If `true`, returns the blocked contacts. Other filters are ignored, and `total` counts only the returned page.
-    /// A page can be short or empty although more follow. A contact with several entries can be on several pages.
+    /// If `true`, returns the blocked contacts. It can be combined only with `cursor` and `limit`, and `total` counts
+    /// only the returned page. A page can be short or empty although more follow. A contact with several entries can be
+    /// on several pages.
     pub blocked: Option<bool>,
     /// The order if there is no `text`. The default is arbitrary, but stable while contacts change.
     #[param(inline)]
@@ -323,8 +324,32 @@ pub(super) async fn require_tags(
     Ok(())
 }
 
+impl ContactListParams {
+    /// Refuses the parameters that the list of blocked contacts cannot apply.
+    fn check_blocked(&self) -> Result<(), Problem> {
+        let others = [
+            ("text", self.text.is_some()),
+            ("field", self.field.is_some()),
+            ("tag", self.tag.is_some()),
+            ("tagged", self.tagged == Some(true)),
+            ("company", self.company.is_some()),
+            ("sort", self.sort.is_some()),
+            ("address", self.address.is_some()),
+            ("channel", self.channel.is_some()),
+        ];
+        match others.into_iter().find(|(_, is_set)| *is_set) {
+            Some((name, _)) if self.blocked == Some(true) => {
+                let detail = format!("`blocked` cannot be combined with `{name}`");
+                Err(Problem::bad_request("bad_parameter", detail))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
 /// Returns a page of contacts, or the contacts that have the requested address.
 async fn page(state: &AppState, identity: &Identity, params: ContactListParams) -> Reply<ContactPage> {
+    params.check_blocked()?;
     let tenant = identity.tenant;
     let scope = scope::contact_scope(&*state.backend, identity).await?;
     let limit = page_limit(params.limit, PAGE_MAX)?;

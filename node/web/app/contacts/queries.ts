@@ -129,7 +129,8 @@ export function useContacts({
   enabled,
   ...filter
 }: ListOptions & ContactFilter & { blocked?: true; tagged?: true }) {
-  const query = { text: useSearchText(text), ...filter, limit, sort: "recent" as const };
+  const sort = filter.blocked ? undefined : ("recent" as const);
+  const query = { text: useSearchText(text), ...filter, limit, sort };
   return useInfiniteQuery({
     ...paging,
     enabled,

@@ -261,6 +261,11 @@ async fn blocked_contacts_are_marked_and_listed_within_the_callers_scope() {
     assert_eq!(pages, [["bob"], ["di"]]);
     assert_eq!(rest["next_cursor"], Value::Null);
     assert_eq!(rig.get(path, &agent("aiko")).await.ok()["customers"], json!([]));
+    for other in "text=bob field=a:b tag=VIP tagged=true company=a sort=recent address=a channel=sms".split(' ') {
+        let refused = rig.get(&format!("{path}&{other}"), &supervisor()).await;
+        assert_eq!(refused.problem(), (400, "bad_parameter"), "{other}");
+    }
+    read(&rig, "/v1/contacts?blocked=false&tag=VIP").await;
 
     // These entries come first, and fill more than one query.
     for number in 0..101 {

@@ -2,7 +2,6 @@
 
 use axum::Json;
 use axum::extract::State;
-use engine::executor::list_resources;
 use engine::http::caller::Staff;
 use engine::http::input::{JsonBody, PathParams};
 use engine::query::customers::Profile;
@@ -10,7 +9,7 @@ use engine::query::{self, FoundContacts, PageInfo};
 use engine::service::request_key::RequestKey;
 use engine::service::scope;
 use engine::{AppState, Reply, routes};
-use policy::resources::{Blocklist, BlocklistEntry, Resource, id_of};
+use policy::resources::{BlocklistEntry, Resource, id_of};
 use protocol::access::{Identity, Permission};
 use routing::command::Command;
 use routing::ids::CustomerId;
@@ -53,16 +52,9 @@ pub struct ContactBlock {
 
 /// Returns the contact's status, and the entries that name one of its IDs.
 async fn read(state: &AppState, by: &Identity, contact: &Profile) -> Result<(ContactBlock, Vec<ResourceId>), Problem> {
-    let (mut entries, mut own) = (Vec::new(), Vec::new());
-    for stored in list_resources(&*state.backend, by.tenant, BlocklistEntry::KIND).await? {
-        let Some(body) = stored.body else { continue };
-        let entry: BlocklistEntry = serde_json::from_str(&body).map_err(|_| Problem::internal())?;
-        if contact.ids().any(|id| entry.contact.as_ref() == Some(&id.0)) {
-            own.push(stored.resource);
-        }
-        entries.push(entry);
-    }
-    let (list, now_ms): (Blocklist, _) = (entries.into_iter().collect(), now_ms());
+    let index = state.blocklists.index(&*state.backend, by.tenant).await?;
+    let own: Vec<ResourceId> = contact.ids().flat_map(|id| index.entries_of(id)).collect();
+    let (list, now_ms) = (index.list(), now_ms());
     let addresses = contact.addresses.keys().map(|(_, address)| address);
     let addresses =
         addresses.filter(|address| list.blocks_email(address, now_ms) || list.blocks_phone(address, now_ms));

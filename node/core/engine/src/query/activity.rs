@@ -20,6 +20,8 @@ pub struct TenantVersions {
     pub settings: SettingsVersion,
     /// A value that changes if [`Activity`] may have something to report.
     pub activity: (u64, u64),
+    /// A value that changes with any resource. Unlike `settings`, it covers the block list.
+    pub resources: u64,
 }
 
 impl Versions {
@@ -28,6 +30,7 @@ impl Versions {
             settings: tenant.settings_version(),
             // The count starts again on a replica that is restored, while the feed continues.
             activity: (tenant.changes().count(), tenant.feed().1),
+            resources: tenant.resources_version(),
         })
     }
 }

@@ -1,5 +1,7 @@
 //! Enforces the tenants' block lists. A change takes effect on every node within [`PROPAGATION_MAX`].
 
+mod index;
+
 use std::net::IpAddr;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -17,6 +19,8 @@ use runtime::limits::CACHE_TTL;
 use runtime::problem::Problem;
 use runtime::{clock, metrics};
 
+pub use self::index::BlocklistIndex;
+use self::index::Indexes;
 use crate::executor::{CommandExecutor, StaleReads, list_resources};
 use crate::query;
 
@@ -40,6 +44,7 @@ pub struct Blocklists {
     current: Caches,
     /// Filled without read barriers, so it must not decide whether a request is admitted.
     stale: Caches,
+    indexes: Indexes,
 }
 
 #[derive(Clone, Default)]
@@ -86,6 +91,18 @@ impl Blocklists {
             ..Sender::default()
         };
         Box::pin(async move { Ok(self.current.find(core, tenant, sender).await?.is_some()) })
+    }
+
+    /// Returns the tenant's block list with every change that was acknowledged before the call.
+    ///
+    /// # Errors
+    /// Fails if the list cannot be loaded.
+    pub fn index<'a>(
+        &'a self,
+        core: &'a dyn CommandExecutor,
+        tenant: TenantId,
+    ) -> BoxFuture<'a, Result<Arc<BlocklistIndex>, Problem>> {
+        Box::pin(self.indexes.current(core, tenant))
     }
 
     /// Returns whether a sender who was admitted earlier has been blocked since, or `false` if that cannot be determined

@@ -241,6 +241,34 @@ async fn unblocking_a_contact_keeps_address_rules() {
 }
 
 #[tokio::test]
+async fn a_contacts_block_follows_each_change_of_the_block_list() {
+    let (rig, path) = (rig().await, "/v1/contacts/ann/block");
+    let addresses = json!({ "add_addresses": email("ann@spam.example") });
+    write(&rig, "PATCH", "/v1/contacts/ann", addresses).await;
+    let status = |blocked: bool, addresses: &[&str]| json!({ "blocked": blocked, "blocked_addresses": addresses });
+    assert_eq!(read(&rig, path).await, status(false, &[]));
+    for (entry, expected) in [
+        (json!({ "email": "spam.example" }), status(false, &["ann@spam.example"])),
+        (json!({ "contact": "bob" }), status(false, &[])),
+        (json!({ "contact": "ann" }), status(true, &[])),
+    ] {
+        rig.resource("blocklist", "edited", entry).await.ok();
+        assert_eq!(read(&rig, path).await, expected);
+    }
+
+    // Two changes are read singly, and twenty in pages.
+    for count in [2, 20] {
+        for number in 0..count {
+            let entry = json!({ "contact": "ann" });
+            rig.resource("blocklist", &format!("a{number}"), entry).await.ok();
+        }
+        assert_eq!(read(&rig, path).await, status(true, &[]));
+        write(&rig, "DELETE", path, json!({})).await;
+        assert_eq!(read(&rig, path).await, status(false, &[]));
+    }
+}
+
+#[tokio::test]
 async fn blocked_contacts_are_marked_and_listed_within_the_callers_scope() {
     let rig = rig().await;
     for name in ["bob", "cy", "di"] {

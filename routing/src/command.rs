@@ -64,7 +64,7 @@ pub const FORMAT: u16 = 15;
 /// | Version | Release | Adds |
 /// |---|---|---|
 /// | 1 | 1.0 | |
-/// | 2 | 1.1 | [`Transaction`], with the records of conversations and the entries and events of features; [`Command::CustomerConnected`]; [`Command::ChangeGrant`]; [`Command::Privacy`]; [`Command::Revise`]; [`Command::Ticket`]; [`Reader::Inbox`]; a compact encoding of messages and read receipts |
+/// | 2 | 1.1 | [`Transaction`], with the records of conversations and the entries and events of features; [`Command::CustomerConnected`]; [`Command::ChangeGrant`]; [`Command::Privacy`]; [`Command::Revise`]; [`Command::Ticket`]; [`Command::SetRatingExcluded`]; [`Reader::Inbox`]; a compact encoding of messages and read receipts |
 pub const VERSION: u16 = 2;
 
 /// The log version that introduced [`Transaction`].
@@ -1163,6 +1163,14 @@ pub enum Command {
     Revise(Box<Revision>),
     /// Logs or splits a conversation, or corrects its customer.
     Ticket(TicketCommand),
+    /// Takes a conversation's ratings, including later ones, out of the interval KPIs, or counts them again. It does
+    /// nothing if that is already so.
+    SetRatingExcluded {
+        /// The conversation, which may be closed.
+        conversation: ConversationId,
+        /// Whether the ratings are excluded from now on.
+        excluded: bool,
+    },
 }
 
 impl Command {
@@ -1178,7 +1186,7 @@ impl Command {
             Self::WriteRecords(write) if write.changes.iter().any(|(id, _)| id.is_of_conversation()) => {
                 TRANSACTIONS_VERSION
             }
-            Self::CustomerConnected { .. } | Self::ChangeGrant { .. } => 2,
+            Self::CustomerConnected { .. } | Self::ChangeGrant { .. } | Self::SetRatingExcluded { .. } => 2,
             Self::Revise(_) => CORRECTIONS_SINCE,
             Self::MarkRead {
                 reader: Reader::Inbox(_),

@@ -701,6 +701,7 @@ fn execute(d: &mut Draft<'_>, command: &Command) -> Result<Receipt, Rejection> {
             rating,
             comment,
         } => rating::rate(d, *conversation, *rating, comment.as_deref()),
+        Command::SetRatingExcluded { conversation, excluded } => rating::set_excluded(d, *conversation, *excluded),
         Command::ChangeResources { changes, by, note } => resources::change(d, changes, by, note),
         Command::Checkpoint {
             resource,

@@ -405,6 +405,7 @@ pub(crate) fn user_text(command: &mut Command) -> Vec<UserText<'_>> {
         | Command::RecordChange { .. }
         | Command::MarkMentionsSeen { .. }
         | Command::ChangeGrant { .. }
+        | Command::SetRatingExcluded { .. }
         | Command::PutView { .. }
         | Command::RequestHuman { .. }
         | Command::Reroute { .. }

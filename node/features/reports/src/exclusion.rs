@@ -1,7 +1,7 @@
 //! The route that excludes a rating from reports.
 //!
-//! Each change is a transcript entry, from which the index derives the conversation's facts. The rating itself and the
-//! interval KPIs do not change.
+//! Each change is a transcript entry, from which the index derives the conversation's facts. A command in the same
+//! transaction corrects the interval KPIs. The rating itself does not change.
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -13,6 +13,7 @@ use engine::service::records::Transaction;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, query, routes};
 use protocol::access::Action;
+use routing::command::Command;
 use routing::ids::ConversationId;
 use runtime::problem::Problem;
 use serde::Deserialize;
@@ -36,8 +37,8 @@ struct RatingExclusionRequest {
 
 /// Excludes a conversation's rating from reports, or includes it again.
 ///
-/// This applies to all of the conversation's ratings and comments, including later ones. Its NPS answer, churn risk and
-/// the interval KPIs do not change.
+/// This applies to all of the conversation's ratings and comments, including later ones. It also corrects the interval
+/// KPIs. The conversation's NPS answer and churn risk do not change.
 ///
 /// # Errors
 /// Returns 409 `wrong_state` if the conversation has no rating, 409 `feature_not_enabled` before log version 2, and 422
@@ -72,7 +73,8 @@ async fn set_rating_exclusion(
         let detail = "the conversation has no rating";
         return Err(Problem::new(StatusCode::CONFLICT, "wrong_state", detail));
     }
-    let (agent, mut transaction) = (identity.agent(), Transaction::default());
+    let mut transaction = Transaction::with_command(Command::SetRatingExcluded { conversation, excluded });
+    let agent = identity.agent();
     transaction.add_entry(
         conversation,
         &RatingExclusion {

@@ -76,10 +76,32 @@ pub(crate) fn record(
     }
     let at_ms = d.at_ms;
     let row = d.conversation_mut(id)?;
-    let replaced = replaceable(row, agent);
+    let retracted = replaceable(row, agent);
     let credit = Credit { agent, ..row.credit() };
     row.record_result(at_ms, credit, ResultKind::Rating(stars));
-    let given = (credit, stars);
-    d.changes.ratings.push((id, Rating { given, replaced }));
+    if !row.extension().is_rating_excluded {
+        let added = Some((credit, stars));
+        d.changes.ratings.push((id, Rating { added, retracted }));
+    }
     Ok(())
+}
+
+/// Takes a conversation's ratings out of the interval KPIs, or counts them again.
+pub(crate) fn set_excluded(d: &mut Draft<'_>, id: ConversationId, is_excluded: bool) -> Result<Receipt, Rejection> {
+    let upgraded_ms = d.stored().responses_since_ms;
+    let row = d.conversation_mut(id)?;
+    if std::mem::replace(&mut row.extension_mut().is_rating_excluded, is_excluded) == is_excluded {
+        return Ok(d.receipt_for(id));
+    }
+    let (results, started_ms) = (row.results(), row.started_at_ms);
+    // An imported rating has the conversation's start time, like one of version 1, whose interval is unknown.
+    let is_all_new = upgraded_ms.is_some_and(|upgraded_ms| upgraded_ms <= started_ms);
+    for (given_ms, credit, stars) in results.ratings() {
+        if is_all_new || given_ms != started_ms {
+            let added = (!is_excluded).then_some((credit, stars));
+            let retracted = is_excluded.then_some((credit, stars));
+            d.changes.ratings.push((id, Rating { added, retracted }));
+        }
+    }
+    Ok(d.receipt_for(id))
 }

@@ -57,7 +57,7 @@ pub(super) fn add_rating(metrics: &mut Metrics, stars: u8) {
 }
 
 impl ReportFold<'_> {
-    /// Counts a rating in the interval in which its conversation started, and takes back the one that it replaces.
+    /// Counts a rating in the interval in which its conversation started, and takes back one that no longer counts.
     pub(super) fn count_rating(&mut self, row: &Conversation, rating: Rating) {
         let quarter_ms = quarter_hour_of(row.started_at_ms);
         // Each subject comes with that of its retractions.
@@ -83,7 +83,7 @@ impl ReportFold<'_> {
             });
             [of_queue].into_iter().chain(of_agent)
         };
-        if let Some((credit, stars)) = rating.replaced {
+        if let Some((credit, stars)) = rating.retracted {
             let mut counted = Metrics::default();
             add_rating(&mut counted, stars);
             for (subject, retractions) in subjects(credit) {
@@ -98,7 +98,7 @@ impl ReportFold<'_> {
                 }
             }
         }
-        let (credit, stars) = rating.given;
+        let Some((credit, stars)) = rating.added else { return };
         for (subject, _) in subjects(credit) {
             self.book(quarter_ms, subject, |metrics| add_rating(metrics, stars));
         }

@@ -81,8 +81,10 @@ fn sum_results(row: &Conversation, results: &Results) -> Metrics {
             _ => {}
         }
     }
-    for (_, _, stars) in results.ratings() {
-        counters::add_rating(&mut sum, stars);
+    if !row.extension().is_rating_excluded {
+        for (_, _, stars) in results.ratings() {
+            counters::add_rating(&mut sum, stars);
+        }
     }
     // These have no results, and neither has a wait that log version 1 canceled.
     let (visits, first) = (&mut sum.visits, metrics(row).unwrap_or_default().visits);

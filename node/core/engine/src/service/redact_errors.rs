@@ -145,6 +145,7 @@ pub fn named(command: &Command) -> Option<ConversationId> {
         | Command::CancelSchedule { conversation, .. }
         | Command::RequestCallback { conversation, .. }
         | Command::Rate { conversation, .. }
+        | Command::SetRatingExcluded { conversation, .. }
         | Command::BeginFile { conversation, .. }
         | Command::RecordView { conversation, .. }
         | Command::Mention { conversation, .. }

@@ -19,7 +19,7 @@ const DEFAULT_SEEDS: Range<u64> = 0..16;
 const DIFFERENCES_MAX: usize = 25;
 
 /// The actions and situations that must occur, besides a run of each rule.
-const COVERAGE: [&str; 35] = [
+const COVERAGE: [&str; 36] = [
     "Start",
     "StartOutbound",
     "Text by Customer",
@@ -46,6 +46,7 @@ const COVERAGE: [&str; 35] = [
     "MergeInto",
     "Rate",
     "AnswerSurvey",
+    "SetRatingExcluded",
     "abandoned",
     "assigned and unanswered at night",
     "customer came back",

@@ -28,15 +28,25 @@ pub(crate) fn generate(seed: u64) -> Vec<Step> {
         let (conversation, action) = choose(random, &model, ledger.last().map(|step| step.conversation));
         ledger.push(take_step(&mut model, at_ms, conversation, action));
     }
-    // Surveys are answered late, when most of the KPIs that they correct have left the state.
+    // Surveys are answered and ratings excluded late, when most of the KPIs that they correct have left the state.
     for _ in 0..SURVEY_ANSWERS {
-        at_ms += 1 + random.below(MINUTE_MS);
-        model.advance(at_ms);
         let conversation = random.below(model.conversations.len() as u64) as usize;
         let rated = model.conversations[conversation].last_assignee;
-        let action = Action::AnswerSurvey(rated, 1 + random.below(5) as u8);
-        if is_allowed(&model, conversation, action) {
-            ledger.push(take_step(&mut model, at_ms, conversation, action));
+        let answer = Action::AnswerSurvey(rated, 1 + random.below(5) as u8);
+        let (exclude, include) = (Action::SetRatingExcluded(true), Action::SetRatingExcluded(false));
+        let actions = match random.below(8) {
+            0 => vec![answer, exclude],
+            1 => vec![answer, exclude, include],
+            2 => vec![exclude, answer],
+            3 => vec![exclude, answer, include],
+            _ => vec![answer],
+        };
+        for action in actions {
+            at_ms += 1 + random.below(MINUTE_MS);
+            model.advance(at_ms);
+            if is_allowed(&model, conversation, action) {
+                ledger.push(take_step(&mut model, at_ms, conversation, action));
+            }
         }
     }
     // Every snooze and wrap-up ends within this time.
@@ -159,6 +169,7 @@ fn is_allowed(model: &Model, number: usize, action: Action) -> bool {
         Action::MergeInto(target) => target != number && may_merge(it, &model.conversations[target]),
         Action::Rate(_) => is_resolved && it.may_rate,
         Action::AnswerSurvey(rated, _) => is_resolved && rated.is_some(),
+        Action::SetRatingExcluded(_) => is_resolved && it.last_assignee.is_some(),
         Action::Start { .. } | Action::StartOutbound(..) | Action::Idle => false,
     }
 }

@@ -178,6 +178,8 @@ pub(crate) enum Action {
     Rate(u8),
     /// The customer rates the last assignee in a survey.
     AnswerSurvey(Option<Staff>, u8),
+    /// A supervisor excludes the conversation's ratings, or includes them again.
+    SetRatingExcluded(bool),
     /// Only time passes.
     Idle,
 }

@@ -218,6 +218,7 @@ fn add_results(conversation: &Conversation, by: By, add: &mut impl FnMut(&str, M
                     resolution_ms.map(|_| u64::from(conversation.returned_ms <= fact.at_ms)),
                 ),
             ],
+            Kind::Rating(_) if conversation.is_rating_excluded => continue,
             Kind::Rating(rating) => vec![
                 (Metric::Ratings, Some(1)),
                 (Metric::Csat, Some(u64::from(rating >= 4))),

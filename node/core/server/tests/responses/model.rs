@@ -163,6 +163,7 @@ pub(crate) struct Conversation {
     /// Whether the next assignment allows a rating.
     is_new_visit: bool,
     pub(crate) may_rate: bool,
+    pub(crate) is_rating_excluded: bool,
 
     pub(crate) facts: Vec<Fact>,
     pub(crate) messages: u64,
@@ -669,6 +670,7 @@ impl Conversation {
                 self.may_rate &= action != Action::Rate(rating);
                 self.triggered.push(Rule::Rated);
             }
+            Action::SetRatingExcluded(is_excluded) => self.is_rating_excluded = is_excluded,
             Action::Idle => {}
         }
     }

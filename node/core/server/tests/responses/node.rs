@@ -6,9 +6,11 @@ use std::sync::atomic::Ordering;
 
 use automation::rules::Runner;
 use engine::executor::CommandExecutor;
+use engine::index::RatingExclusion;
 use engine::measures::{Measure, MeasureConversations, Measurement, ReportMetric as Metric, Selection};
 use engine::query::{self, Query};
 use engine::reports::{Grouping, Intervals, ReportQuery};
+use engine::service::records::Transaction;
 use policy::resources::ReportDimension;
 use routing::command::{
     Author, Body, Command, IdempotencyKey, PresenceChange, Principal, Timer, TransferTarget, Value,
@@ -479,6 +481,17 @@ impl Node {
                     updates: vec![(customer(number), ContactUpdate::Feedback(feedback))],
                     by: principal(Sender::Customer, number),
                 }
+            }
+            Action::SetRatingExcluded(excluded) => {
+                let mut transaction = Transaction::with_command(Command::SetRatingExcluded { conversation, excluded });
+                let entry = RatingExclusion {
+                    excluded,
+                    reason: None,
+                    agent: None,
+                };
+                transaction.add_entry(conversation, &entry);
+                let prepared = self.rig.state.records(OWN_TENANT).prepare(transaction).await;
+                prepared.map_err(|problem| format!("a transaction failed: {problem:?}"))?
             }
             Action::Idle => return Ok(()),
         };

@@ -3,7 +3,7 @@
 use serde_json::json;
 use testing::{OWN_TENANT, SUE, agent, customer, supervisor};
 
-use super::fixture::{Fixture, items};
+use super::fixture::{DAY_MS, Fixture, items};
 use super::numbers::assert_totals;
 
 #[tokio::test]
@@ -44,6 +44,23 @@ async fn an_excluded_rating_leaves_the_reports_until_it_is_included_again() {
         log.contains("exclude_rating") && log.contains("include_rating") && !log.contains("carrier"),
         "{log}"
     );
+}
+
+#[tokio::test]
+async fn an_excluded_rating_leaves_the_interval_kpis_once() {
+    let fixture = Fixture::new().await;
+    // Ann rated 5 and Bob 2. Both conversations have the tag.
+    let (rig, bob) = (&fixture.rig, fixture.add_history().await);
+    rig.archive_now().await;
+    let (from_ms, until_ms) = (fixture.day_ms, fixture.day_ms + DAY_MS);
+    for (reason, expected) in [(Some("Unfair"), 1.0), (Some("Again"), 1.0), (None, 0.5), (None, 0.5)] {
+        fixture.exclude_rating(&bob, reason).await;
+        for by in ["tenant", "tag&tag=refund"] {
+            let path = format!("/v1/reports?from_ms={from_ms}&until_ms={until_ms}&by={by}");
+            let report = rig.get(&path, &supervisor()).await.ok();
+            assert_eq!(report["rows"][0]["satisfaction"], expected, "by {by} after {reason:?}");
+        }
+    }
 }
 
 #[tokio::test]

@@ -32,6 +32,8 @@ pub(crate) struct Extension {
     pub edits: Option<Vec<(Seq, Seq)>>,
     /// Whether staff started the conversation with a note.
     pub is_logged: bool,
+    /// Whether staff have excluded the ratings from the interval KPIs.
+    pub is_rating_excluded: bool,
 }
 
 impl_shared_default!(Extension);

@@ -87,12 +87,13 @@ pub(crate) struct Answer {
     pub first_response_ms: Option<u64>,
 }
 
-/// A customer's rating, as the interval KPIs need it.
+/// A change to a customer's rating, as the interval KPIs need it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rating {
-    pub given: (Credit, u8),
-    /// The same agent's earlier rating, which no longer counts.
-    pub replaced: Option<(Credit, u8)>,
+    /// The rating that counts from now on.
+    pub added: Option<(Credit, u8)>,
+    /// The rating that no longer counts, because it was replaced or excluded.
+    pub retracted: Option<(Credit, u8)>,
 }
 
 impl Responses {

@@ -285,6 +285,7 @@ impl<'a> Follower<'a> {
                         &view,
                         (entry.seq, agent),
                         &body.text,
+                        now_ms,
                     ))
                     .await?;
                 }

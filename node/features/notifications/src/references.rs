@@ -1,8 +1,8 @@
 //! Tells a conversation that a note in another one names it by its number, as in `#1236`.
 //!
 //! `feed.rs` only stores the numbers. Finding a conversation can need the search index, whose outage must not hold up
-//! notifications, so a sink of its own adds the entries. A number that an incomplete index lacks stays pending, and
-//! does not hold up the others.
+//! notifications, so a sink of its own adds the entries. A number that an incomplete index lacks stays pending for a
+//! day, and does not hold up the others. It is then reported as a skipped side effect.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,22 +12,27 @@ use engine::feature::{Audience, EntryType};
 use engine::service::records::{Batch, Collection, KeyRange, RecordStore, Transaction};
 use engine::{AppState, query};
 use routing::event::ConversationView;
-use routing::ids::{AgentId, ConversationId, Seq, TenantId};
+use routing::ids::{AgentId, ConversationId, Millis, Seq, TenantId};
+use runtime::clock::now_ms;
 use runtime::limits::ENTRIES_PAGE_MAX;
+use runtime::metrics;
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::reading::Member;
 
-/// The entries that are still to be added, each with the number of its conversation.
-pub(crate) const PENDING: Collection<(u64, ConversationReferenced)> = Collection::new("notifications.references");
+/// The entries that are still to be added, each with the number of its conversation and the time since which it waits.
+pub(crate) const PENDING: Collection<(u64, Millis, ConversationReferenced)> =
+    Collection::new("notifications.references");
 
 /// The most conversations that one note is shown in.
 const NUMBERS_MAX: usize = 10;
 const DIGITS_MAX: usize = 9;
 const REFERENCES_PER_STEP: usize = 20;
 const PAUSE: Duration = Duration::from_millis(500);
+/// How long a number waits for an incomplete index. A rebuild ends sooner, but a lost archive segment may never return.
+pub(crate) const WAIT_MAX_MS: Millis = 24 * 3_600_000;
 
 /// A note in another conversation names this one by its number. Only the first such note of each conversation causes
 /// an entry, and only staff see it.
@@ -67,6 +72,7 @@ pub(crate) async fn store(
     view: &ConversationView,
     (note, agent): (Seq, AgentId),
     text: &str,
+    now_ms: Millis,
 ) -> Result<(), Problem> {
     let mut numbers = numbers_in(text);
     numbers.remove(&view.number);
@@ -81,7 +87,11 @@ pub(crate) async fn store(
             note,
             agent,
         };
-        batch.put(PENDING, &format!("{other}/{note:020}/{target}"), &(target, entry));
+        batch.put(
+            PENDING,
+            &format!("{other}/{note:020}/{target}"),
+            &(target, now_ms, entry),
+        );
     }
     records.commit(batch).await.map(drop)
 }
@@ -144,19 +154,29 @@ async fn add(state: &AppState, tenant: TenantId, number: u64, entry: &Conversati
 
 /// Tries the next pending entries after the key `after`, which it advances or, at the end, clears. Returns whether any
 /// is no longer pending. Repeating it after a failover adds no entry twice.
-pub(crate) async fn step(state: &AppState, tenant: TenantId, after: &mut String) -> Result<bool, Problem> {
+pub(crate) async fn step(
+    state: &AppState,
+    tenant: TenantId,
+    after: &mut String,
+    now_ms: Millis,
+) -> Result<bool, Problem> {
     let (records, range) = (state.records(tenant), KeyRange::all().after(after.clone()));
     let pending = records.list(PENDING, range, REFERENCES_PER_STEP).await?;
     let mut has_progress = false;
     for record in &pending {
-        let (number, entry) = &record.value;
+        let (number, since_ms, entry) = &record.value;
+        let skip = |why: &str| {
+            tracing::warn!(%tenant, number, why, "skipped a reference to a conversation");
+            metrics::effect_skipped("reference");
+        };
         match Box::pin(add(state, tenant, *number, entry)).await {
             Ok(true) => {}
-            Ok(false) => continue,
+            Ok(false) if now_ms.saturating_sub(*since_ms) < WAIT_MAX_MS => continue,
+            Ok(false) => skip("the search index is incomplete"),
+            // The conversation was erased after it was found.
+            Err(problem) if problem.code == "unknown_conversation" => {}
             // Another attempt would fail in the same way, and hold up the others.
-            Err(problem) if matches!(problem.code, "unknown_conversation" | "too_large" | "archive_corrupt") => {
-                tracing::warn!(%tenant, number, code = problem.code, "failed to add a reference to a conversation");
-            }
+            Err(problem) if matches!(problem.code, "too_large" | "archive_corrupt") => skip(problem.code),
             Err(problem) => return Err(problem),
         }
         records.delete(PENDING, &record.key).await?;
@@ -173,7 +193,7 @@ pub(crate) async fn step(state: &AppState, tenant: TenantId, after: &mut String)
 pub(crate) async fn run(state: &AppState, subscription: &mut Subscription) -> Result<(), Problem> {
     let mut after = String::new();
     while !subscription.is_stopping() {
-        if !step(state, subscription.tenant, &mut after).await? {
+        if !step(state, subscription.tenant, &mut after, now_ms()).await? {
             subscription.sleep(PAUSE).await;
         }
     }

@@ -26,6 +26,7 @@ use crate::feed::Follower;
 use crate::inbox::{DUE, Inbox};
 use crate::intake::Intake;
 use crate::reading::Member;
+use crate::references;
 use crate::reminders::{REMINDERS, REMINDERS_MAX};
 
 const MINUTE_MS: Millis = 60_000;
@@ -873,16 +874,16 @@ async fn a_new_leader_sends_each_reminder_at_its_time_unless_it_was_canceled() {
     assert!(!shown.to_string().contains("reminder"));
 }
 
-async fn add_references(rig: &TestNode) {
+async fn add_references(rig: &TestNode, after_ms: Millis) {
     let mut after = String::new();
-    while crate::references::step(&rig.state, OWN_TENANT, &mut after)
+    while references::step(&rig.state, OWN_TENANT, &mut after, now_ms() + after_ms)
         .await
         .unwrap()
     {}
 }
 
 #[tokio::test]
-async fn a_reference_waits_for_an_incomplete_index_without_holding_up_others() {
+async fn a_reference_waits_a_day_for_an_incomplete_index_without_holding_up_others() {
     let (fixture, sue) = (Fixture::new().await, supervisor());
     let rig = &fixture.rig;
     let start = async |name: &str| {
@@ -912,14 +913,27 @@ async fn a_reference_waits_for_an_incomplete_index_without_holding_up_others() {
     store.delete(OWN_TENANT, segment.id).await.unwrap();
     rig.clear_archive_cache();
     rig.node.set_indexer(Indexer::in_memory());
-    add_references(rig).await;
+    add_references(rig, 0).await;
     assert!(is_referenced(&open).await);
 
     store.put(OWN_TENANT, segment.id, content).await.unwrap();
     rig.clear_archive_cache();
     rig.node.set_indexer(Indexer::in_memory());
-    add_references(rig).await;
+    add_references(rig, 0).await;
     assert!(is_referenced(&archived).await);
+
+    let note = json!({"body": {"text": "Order #999"}});
+    rig.post(&format!("{source}/notes"), &sue, note).await.ok();
+    fixture.settle().await;
+    store.delete(OWN_TENANT, segment.id).await.unwrap();
+    rig.clear_archive_cache();
+    rig.node.set_indexer(Indexer::in_memory());
+    let records = rig.state.records(OWN_TENANT);
+    for (after_ms, count) in [(references::WAIT_MAX_MS / 2, 1), (references::WAIT_MAX_MS, 0)] {
+        add_references(rig, after_ms).await;
+        let pending = records.list(references::PENDING, KeyRange::all(), 10).await.unwrap();
+        assert_eq!(pending.len(), count);
+    }
 }
 
 #[tokio::test]
@@ -960,7 +974,7 @@ async fn a_note_shows_once_in_a_conversation_that_it_names_and_that_its_author_m
         rig.post(&format!("{path}/notes"), &author, note.clone()).await.ok();
     }
     fixture.settle().await;
-    add_references(rig).await;
+    add_references(rig, 0).await;
     let page = rig.get(&format!("{other}/entries"), &sue).await.ok();
     let contents = page["entries"].as_array().unwrap().iter().map(|it| &it["content"]);
     let references = contents.filter(|it| it["kind"] == "referenced");

@@ -534,7 +534,7 @@ pub const METRICS: &[Metric] = &[
     ),
     counter(
         "kaiwa_effects_skipped_total",
-        "Side effects that failed and are not retried, by kind: assistant, erasure_receipt, survey.",
+        "Side effects that failed and are not retried, by kind: assistant, erasure_receipt, reference, report_schedule, survey, transcription.",
     ),
     counter(
         "kaiwa_erasures_total",
@@ -1082,6 +1082,7 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ),
     ("kaiwa_effects_skipped_total", &[("kind", "assistant")]),
     ("kaiwa_effects_skipped_total", &[("kind", "erasure_receipt")]),
+    ("kaiwa_effects_skipped_total", &[("kind", "reference")]),
     ("kaiwa_effects_skipped_total", &[("kind", "report_schedule")]),
     ("kaiwa_effects_skipped_total", &[("kind", "survey")]),
     ("kaiwa_effects_skipped_total", &[("kind", "transcription")]),

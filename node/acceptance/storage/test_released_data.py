@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from harness import ROOT, Demo, HttpError, Node, fake_clock, note, until
+from harness import Demo, HttpError, Node, fake_clock, note, until
 
 ARCHIVES = Path(__file__).with_name("released_data")
 SETTINGS = "accounts api-keys calendars keys knowledge/articles policy policy/versions queues skills".split()
@@ -133,8 +133,7 @@ def compare(node):
             changed += differences(by_metric(body), by_metric(read(node, path)), path)
         assert not changed, "\n".join(changed)
         node.run("archive", "scrub")
-        # The upgrade is not finalized, and `show_team` needs log version 2.
-        node.load_tenant((ROOT / "ops/sample-tenant.toml").read_text().replace("show_team = true\n", ""))
+        node.load_sample_tenant()
     note(f"{len(responses)} responses are unchanged")
 
 

@@ -197,3 +197,25 @@ test("B15: the server refuses callbacks without a phone line, and the settings s
   await expect(request("+44 20 7946 0000")).rejects.toThrow("phone_number_not_allowed");
   await request("090-1234-5678");
 });
+
+test("a new widget shows the team only if another does, so its defaults save during an upgrade", async ({
+  workspace,
+  ada,
+  open,
+}) => {
+  const page = await open(ada, "/settings/widgets/new", { account: true });
+  const showTeam = page.getByRole("checkbox", { name: "Show the team" });
+  await expect(showTeam).not.toBeChecked();
+  await page.getByRole("textbox", { name: /^Name/ }).first().fill("outlet");
+  const request = page.waitForRequest((it) => it.method() === "POST" && it.url().endsWith("/resources"));
+  await saveButton(page).click();
+  // Log version 1 accepts all of these.
+  const [{ resource }] = (await request).postDataJSON().changes;
+  expect(Object.keys(resource).sort()).toEqual(["articles", "origins"]);
+  await expect(controls(page).button("More actions")).toBeVisible();
+
+  await page.getByText("Show the team").click();
+  await save(page);
+  await page.goto(`${workspace.url}/settings/widgets/new`);
+  await expect(showTeam).toBeChecked();
+});

@@ -9,6 +9,7 @@ import {
   LocalAddressNotice,
   ResourcePage,
   SchemaForm,
+  useResourceList,
 } from "@/forms";
 import { t } from "@/i18n";
 import { Button, Card, Checkbox, copyText, LinkButton, TextField } from "@/ui";
@@ -178,11 +179,13 @@ function WidgetFields(editor: EditorProps<"widget">) {
 }
 
 export function WidgetsPage() {
+  // The setting needs log version 2, which a workspace that already uses it is sure to have.
+  const showsTeam = useResourceList("widget").data?.some(({ resource }) => resource.show_team);
   return (
     <ResourcePage
       kind="widget"
       newLabel={t("widgets.new")}
-      initial={{ origins: [location.origin], articles: true, show_team: true }}
+      initial={{ origins: [location.origin], articles: true, show_team: showsTeam || undefined }}
       stayOnCreate
       columns={[
         {

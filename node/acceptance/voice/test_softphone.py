@@ -91,9 +91,16 @@ class BrowserSupervisor(Stack):
 
 
 class Journey(Stack):
-    """A line with a menu."""
+    """A line with a menu, and restricted agents."""
 
     line = 'ivr = { flow = "menu" }'
+    # Only a restricted agent needs the call in order to read the caller's history.
+    staff = (
+        agent("aiko", ["support"], more='role = "agent"', browser=True)
+        + agent("mia", ["support"])
+        + agent("noa", ["support", "sales"], more='role = "agent"')
+        + agent("sue", [], more='role = "supervisor"')
+    )
     routing = Stack.routing.replace('"50s"', '"3m"')  # the agent reads a chat while the call rings
 
     def resources(self):

@@ -80,7 +80,7 @@ pub enum RedactedKind {
 /// prevent it, and no key is destroyed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Revision {
-    /// The new version. Its `attributes` are not used.
+    /// The new version. Its `attributes` are used only for a customer's message.
     pub replacement: Redaction,
     /// The entry that records the revision and holds the previous version.
     pub record: FeatureEntry,

@@ -5,6 +5,8 @@
 //! previous version, which only [`list_versions`] returns. The version is therefore encrypted, held, archived and erased
 //! with the transcript. A customer's revision also replaces the copies that splits have made of the entry.
 
+use std::collections::BTreeMap;
+
 use axum::extract::State;
 use axum::http::StatusCode;
 use channels::inbound::redaction::{Removal, redact_copies, redact_handoff_notes};
@@ -17,9 +19,10 @@ use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply, routes};
 use protocol::access::{Action, Identity, permit_on};
+use protocol::attribute::reserved::UNANSWERED;
 use protocol::audio_notes;
 use protocol::frames::Text;
-use routing::command::{Author, Command, Principal, RedactedKind, Redaction, Revision};
+use routing::command::{Author, Command, Principal, RedactedKind, Redaction, Revision, Value};
 use routing::conversation::files::ORIGINAL_EMAIL;
 use routing::event::{ConversationView, DELETED, Entry, EntryKind, PLACEHOLDER};
 use routing::ids::{AgentId, ConversationId, CustomerId, FileId, Millis, Seq, TenantId};
@@ -235,7 +238,7 @@ async fn split_copies(
 }
 
 /// Replaces one entry of the caller with `body`. Deletes its file and the file's transcript, and redacts the handoff
-/// notes that may repeat it.
+/// notes and the bot's unanswered question that may repeat it.
 async fn replace(
     state: &AppState,
     identity: &Identity,
@@ -266,6 +269,18 @@ async fn replace(
             result => result?,
         }
     }
+    let mut attributes = BTreeMap::new();
+    // A customer must not be able to change other attributes by sending their values and deleting them.
+    if identity.customer().is_some()
+        && let Some(view) = (state.query(identity.tenant, query::Conversation(entry.conversation))).await?
+        && let Some(Value::Text(question)) = view.attributes.get(UNANSWERED)
+    {
+        // A bot keeps the start of the messages that it could not answer, on one line.
+        let text = previous.text.replace(char::is_control, " ");
+        if question.contains(text.trim()) || text.contains(question.trim()) {
+            attributes.insert(UNANSWERED.to_owned(), PLACEHOLDER.to_owned());
+        }
+    }
     let deleted = body.text == DELETED;
     let record = StoredRevision {
         of: entry.seq,
@@ -273,7 +288,10 @@ async fn replace(
         previous,
     };
     let command = Command::Revise(Box::new(Revision {
-        replacement: Redaction::new(&entry, expected, kind, body.into(), by),
+        replacement: Redaction {
+            attributes,
+            ..Redaction::new(&entry, expected, kind, body.into(), by)
+        },
         record: record.to_entry(entry.kind.for_customer()),
         mentions,
     }));

@@ -29,6 +29,7 @@ pub(crate) fn redact(d: &mut Draft<'_>, request: &Redaction) -> Result<Receipt, 
     let exhausted = || validate::invalid("conversation", "has reached its limit of redactions; erase it instead");
     let slot = d.stored().keys.next_replacement(id).ok_or_else(exhausted)?;
     let kind = replacement(d, request)?;
+    hide_senders(d, id)?;
     remove_copies(d, id, request)?;
     let entry = announce(d, request, kind)?;
     erasure::change(d, KeyChange::Entry(id, request.seq, slot));
@@ -53,6 +54,9 @@ pub(crate) fn revise(d: &mut Draft<'_>, revision: &Revision) -> Result<Receipt, 
     check_request(d, request)?;
     check_version(d, request)?;
     let kind = replacement(d, request)?;
+    if is_customers_own {
+        remove_copies(d, id, request)?;
+    }
     // The record comes first, so that a client knows that the notice after it is not about a redaction.
     let record = d.entry(id, feature_entry(&revision.record)?)?;
     if let (EntryKind::Note { .. }, Principal::Agent(by)) = (&kind, &request.by) {
@@ -182,7 +186,6 @@ fn hide_senders(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> 
 
 /// Removes the redacted text from the conversation's attributes, and the last question that a bot remembers.
 fn remove_copies(d: &mut Draft<'_>, id: ConversationId, request: &Redaction) -> Result<(), Rejection> {
-    hide_senders(d, id)?;
     if !request.attributes.is_empty() {
         let changes = request.attributes.iter();
         let changes = changes.map(|(name, text)| (name.clone(), Some(Value::Text(text.clone()))));

@@ -294,6 +294,22 @@ async fn a_customer_deletes_a_file_and_its_split_copy_unless_one_is_held() {
 }
 
 #[tokio::test]
+async fn a_deleted_message_leaves_the_unanswered_question_but_no_other_attribute() {
+    let (rig, ann) = (staffed_rig().await, customer("ann"));
+    backdate(&rig, 0);
+    let attributes = json!({"unanswered": "My code is 4711", "topic": "billing"});
+    let started = (rig.post("/v1/conversations", &ann, json!({ "attributes": attributes }))).await;
+    let path = format!("/v1/conversations/{}", started.ok()["id"].as_str().unwrap());
+    for (text, question) in [("billing", "My code is 4711"), ("My code\nis 4711", "[redacted]")] {
+        let seq = write(&rig, &path, "messages", &ann, text).await;
+        delete(&rig, &path, seq, &ann).await.ok();
+        let view = rig.get(&path, &supervisor()).await.ok();
+        assert_eq!(view["attributes"]["unanswered"], question);
+        assert_eq!(view["attributes"]["topic"], "billing");
+    }
+}
+
+#[tokio::test]
 async fn deleting_a_voice_message_removes_its_transcript() {
     let (rig, ann, sue) = (staffed_rig().await, customer("ann"), supervisor());
     backdate(&rig, 0);

@@ -170,6 +170,12 @@ fn erase<'a>(
     })
 }
 
+/// Deletes the records of the changes that can no longer be undone at `now_ms`, and returns their number.
+pub(crate) async fn expire(state: &AppState, tenant: TenantId, now_ms: Millis) -> Result<usize, Problem> {
+    let is_expired = |previous: &PreviousCustomer| previous.until_ms <= now_ms;
+    forget(state, tenant, &is_expired).await
+}
+
 /// Deletes what a change of customer removed, once the change can no longer be undone.
 pub(crate) struct UndoExpiry(pub AppState);
 
@@ -184,9 +190,8 @@ impl Sink for UndoExpiry {
 
     fn run<'a>(&'a self, subscription: &'a mut Subscription) -> BoxFuture<'a, anyhow::Result<()>> {
         Box::pin(async move {
-            let is_expired = |previous: &PreviousCustomer| previous.until_ms <= now_ms();
             loop {
-                let swept = forget(&self.0, subscription.tenant, &is_expired).await;
+                let swept = expire(&self.0, subscription.tenant, now_ms()).await;
                 swept.map_err(|problem| anyhow::anyhow!("{}", problem.detail))?;
                 if !subscription.sleep(SWEEP_INTERVAL).await {
                     return Ok(());

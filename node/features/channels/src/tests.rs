@@ -1,6 +1,7 @@
 //! Tests of this crate's routes on the in-memory backend.
 
 mod chat_events;
+mod customer_change;
 mod inbound;
 mod messaging_accounts;
 mod outbound;

@@ -2,8 +2,9 @@
 
 use channels::scheduled::sender::review;
 use engine::notifications::{OUTBOX, Recipients};
-use engine::service::records::{Collection, KeyRange};
+use engine::service::records::{Collection, KeyRange, Transaction};
 use routing::command::Command;
+use routing::trust::Trust;
 use runtime::clock::now_ms;
 use serde_json::{Value, json};
 use testing::uploads::send;
@@ -501,6 +502,28 @@ async fn undoing_a_change_of_customer_restores_their_details() {
     let (id, before) = give_anns_chat_to_bob(&rig).await;
     give(&rig, &id, "ann").await.ok();
     assert_eq!(attributes_of(&rig, &id).await, before);
+}
+
+#[tokio::test]
+async fn undoing_a_change_of_customer_does_not_verify_what_a_bot_copied() {
+    let (rig, name) = (rig().await, "staff.email");
+    let (id, _) = give_anns_chat_to_bob(&rig).await;
+    let conversation: routing::ids::ConversationId = id.parse().unwrap();
+    let copied = routing::command::Value::Text("bob@example.org".to_owned());
+    let mut transaction = Transaction::with_command(Command::SetAttributes {
+        conversation,
+        attributes: [(name.to_owned(), Some(copied))].into(),
+    });
+    transaction.state_trust(name, Trust::Unverified);
+    let command = rig.state.records(OWN_TENANT).prepare(transaction).await.unwrap();
+    rig.run(OWN_TENANT, command);
+    for (owner, expected) in [("ann", None), ("bob", Some(Trust::Unverified))] {
+        give(&rig, &id, owner).await.ok();
+        let query = engine::query::Conversation(conversation);
+        let view = rig.state.query(OWN_TENANT, query).await.unwrap().unwrap();
+        let trust = view.features.automated_attributes.of(name);
+        assert_eq!(view.attributes.contains_key(name).then_some(trust), expected);
+    }
 }
 
 #[tokio::test]

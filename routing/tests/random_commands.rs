@@ -411,6 +411,15 @@ impl World {
                 None,
             );
         }
+        // A random setting rarely adds an agent, and most commands need one. The third starts out unknown.
+        for agent in [AgentId(1), AgentId(2)] {
+            let settings = AgentSettings {
+                name: format!("agent {agent}"),
+                queues: (1..4).map(|queue| (QueueId(queue), Membership::default())).collect(),
+                ..AgentSettings::default()
+            };
+            world.apply(Command::PutAgent { agent, settings }, None);
+        }
         world
     }
 

@@ -697,6 +697,7 @@ fn single_command() -> impl Strategy<Value = Command> {
             Command::RequestCallback { conversation, by, contact }
         }),
         2 => (c(), 0u8..7).prop_map(|(conversation, rating)| Command::Rate { conversation, rating, comment: None }),
+        1 => (c(), any::<bool>()).prop_map(|(conversation, excluded)| Command::SetRatingExcluded { conversation, excluded }),
     ]
 }
 

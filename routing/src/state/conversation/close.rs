@@ -105,8 +105,9 @@ pub(crate) fn outcome_without_answer(d: &mut Draft<'_>, id: ConversationId) -> R
     let row = d.conversation(id)?;
     let waited_ms = unserved_wait_ms(d, row)?;
     // A merge's target continues the wait of its duplicate, but a customer who is talking to a person has not given up.
+    // Only a merge lets the customer's wait run after a reply. A transfer begins a wait in the queue alone.
     let is_served =
-        d.version >= RESPONSES_SINCE && !row.triage().merged.is_empty() && row.has_agent_reply() && !row.in_queue();
+        d.version >= RESPONSES_SINCE && row.has_agent_reply() && row.is_customer_waiting() && !row.in_queue();
     if !row.awaits_first_reply() || is_served {
         return Ok(CloseOutcome::Answered);
     }

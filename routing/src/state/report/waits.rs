@@ -149,7 +149,7 @@ impl Conversation {
     }
 
     /// Returns whether the customer's wait across all queues is running.
-    pub(super) fn is_customer_waiting(&self) -> bool {
+    pub(crate) fn is_customer_waiting(&self) -> bool {
         self.waits().get().customer.is_some_and(|wait| wait.began.is_some())
     }
 

@@ -17,6 +17,12 @@ use crate::{FAILPOINTS, block_on};
 const DEFAULT_SEEDS: Range<u64> = 0..16;
 /// The number of differences that a failure lists.
 const DIFFERENCES_MAX: usize = 25;
+/// The first step of a conversation in a scripted test.
+const EMAIL: Action = Action::Start {
+    channel: Channel::Email,
+    queue: Queue::Support,
+    has_message: true,
+};
 
 /// The actions and situations that must occur, besides a run of each rule.
 const COVERAGE: [&str; 36] = [
@@ -241,26 +247,55 @@ fn the_node_agrees_with_the_model() {
 
 #[test]
 fn a_merge_keeps_the_longer_wait_if_the_target_was_assigned_before_its_customer_wrote() {
-    let _shared = FAILPOINTS.read();
-    let email = Action::Start {
-        channel: Channel::Email,
-        queue: Queue::Support,
-        has_message: true,
-    };
-    let steps = [
+    assert_agreement(&[
         (1, 0, Action::StartOutbound(Sender::ApiKey, Queue::Sales)),
-        (2, 1, email),
+        (2, 1, EMAIL),
         (5, 0, Action::Assign(Staff::Bert)),
         (8, 0, Action::Post(Sender::Customer, Content::Text)),
         (10, 1, Action::MergeInto(0)),
         (11, 0, Action::Post(Sender::Staff(Staff::Bert), Content::Text)),
         (12, 0, Action::Idle),
-    ];
-    let ledger = steps.map(|(minute, conversation, action)| Step {
+    ]);
+}
+
+#[test]
+fn a_customer_who_leaves_an_answered_and_assigned_target_does_not_abandon_the_merged_wait() {
+    assert_agreement(&[
+        (1, 0, EMAIL),
+        (2, 0, Action::Assign(Staff::Aiko)),
+        (3, 0, Action::Post(Sender::Staff(Staff::Aiko), Content::Text)),
+        (4, 1, EMAIL),
+        (5, 1, Action::MergeInto(0)),
+        (6, 0, Action::Leave),
+        (12, 0, Action::Idle),
+    ]);
+}
+
+#[test]
+fn a_customer_who_leaves_after_a_transfer_abandons_that_wait_despite_a_merge() {
+    assert_agreement(&[
+        (1, 0, EMAIL),
+        (2, 0, Action::Assign(Staff::Aiko)),
+        (3, 0, Action::Post(Sender::Staff(Staff::Aiko), Content::Text)),
+        (4, 1, EMAIL),
+        (5, 1, Action::Resolve),
+        (6, 1, Action::MergeInto(0)),
+        (7, 0, Action::Transfer(Queue::Sales)),
+        (8, 0, Action::Assign(Staff::Bert)),
+        (9, 0, Action::Leave),
+        (15, 0, Action::Idle),
+    ]);
+}
+
+/// Asserts that the node agrees with the model on `steps`, each of which is a minute, a conversation and an action.
+fn assert_agreement(steps: &[(u64, usize, Action)]) {
+    let _shared = FAILPOINTS.read();
+    let ledger = steps.iter().map(|&(minute, conversation, action)| Step {
         at_ms: START_MS + minute * MINUTE_MS,
         conversation,
         action,
     });
+    let ledger: Vec<Step> = ledger.collect();
     block_on(async {
         let mut node = Node::new(routing_policy()).await;
         replay(&ledger, &mut Model::default(), &mut node).await.unwrap();

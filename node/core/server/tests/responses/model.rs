@@ -447,8 +447,10 @@ impl Conversation {
     fn close(&mut self, by: Closer) {
         let (at_ms, waits, has_reply) = (self.now_ms, self.waits, self.has_reply || self.has_bot_reply);
         self.closure = Some(Closure { at_ms, by, waits });
+        // An answered conversation has a customer's wait only if it took one on in a merge.
+        let is_served = self.has_reply && self.is_waiting() && self.assignee.is_some();
         let unanswered = self.take_waits();
-        let is_abandoned = by == Closer::Customer && !self.is_with_bot() && !unanswered.is_empty();
+        let is_abandoned = by == Closer::Customer && !self.is_with_bot() && !is_served && !unanswered.is_empty();
         if is_abandoned {
             for (scope, wait) in unanswered {
                 self.record(wait.began_ms, None, Kind::Abandoned(scope, wait.waited_ms));

@@ -416,6 +416,7 @@ impl World {
             let settings = AgentSettings {
                 name: format!("agent {agent}"),
                 queues: (1..4).map(|queue| (QueueId(queue), Membership::default())).collect(),
+                capacity: Capacity::every_channel(2),
                 ..AgentSettings::default()
             };
             world.apply(Command::PutAgent { agent, settings }, None);

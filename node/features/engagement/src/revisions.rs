@@ -58,7 +58,7 @@ pub struct EntryRevised {
 
 impl EntryType for EntryRevised {
     const KIND: &str = protocol::conversation::ENTRY_REVISED;
-    /// [`StoredRevision::to_entry`] uses the audience of the revised entry instead.
+    /// `StoredRevision::to_entry` uses the audience of the revised entry instead.
     const AUDIENCE: Audience = Audience::Staff;
 }
 

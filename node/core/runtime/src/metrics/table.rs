@@ -1232,6 +1232,16 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_signal_bytes_total", &[("outcome", "delivered")]),
     ("kaiwa_signal_bytes_total", &[("outcome", "dropped")]),
     ("kaiwa_scheduled_replies_total", &[("status", "failed")]),
+    (
+        "kaiwa_staff_notifications_total",
+        &[("channel", "push"), ("outcome", "failed")],
+    ),
+    (
+        "kaiwa_staff_notifications_total",
+        &[("channel", "email"), ("outcome", "failed")],
+    ),
+    ("kaiwa_visit_reports_total", &[("outcome", "limited")]),
+    ("kaiwa_canned_files_total", &[("outcome", "deleted")]),
     ("kaiwa_bulk_updates_total", &[("outcome", "ok")]),
     ("kaiwa_bulk_updates_total", &[("outcome", "failed")]),
     ("kaiwa_import_lines_total", &[("status", "imported")]),
